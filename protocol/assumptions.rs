@@ -12,12 +12,8 @@ const MIN_STEP: u64 = 1_000_000;
 /// A record that drops entries early when it is full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Record {
-    /// The rumors of each origin that the node has run.
+    /// How far the node has come in each stream of each origin.
     Origins,
-    /// How far each origin has come.
-    Positions,
-    /// The clocks of peers, which show how long a rumor was under way.
-    Clocks,
     /// The rumors of deleted groups.
     DeletedGroups,
     /// The rosters of groups, and the removals in them.
@@ -30,10 +26,8 @@ pub enum Record {
 
 impl Record {
     /// All records.
-    pub const ALL: [Record; 7] = [
+    pub const ALL: [Record; 5] = [
         Record::Origins,
-        Record::Positions,
-        Record::Clocks,
         Record::DeletedGroups,
         Record::Rosters,
         Record::Members,
@@ -44,8 +38,6 @@ impl Record {
     pub const fn load_entry(self) -> &'static str {
         match self {
             Record::Origins => "overflows.origins",
-            Record::Positions => "overflows.positions",
-            Record::Clocks => "overflows.clocks",
             Record::DeletedGroups => "overflows.deletedGroups",
             Record::Rosters => "overflows.rosters",
             Record::Members => "overflows.members",
@@ -72,6 +64,9 @@ impl Overflows {
 
 /// The entry of a node's load that counts the steps of its clock.
 pub const CLOCK_STEPS: &str = "clockSteps";
+
+/// The entry of a node's load that says by how many milliseconds its time of day differs from that of most peers.
+pub const CLOCK_ERROR: &str = "clockError";
 
 /// Counts how often the time of day has jumped against the time since the node's start.
 #[derive(Clone, Copy, Debug)]

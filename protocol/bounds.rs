@@ -23,18 +23,10 @@ pub enum Bounded {
     MissedEdits,
     /// The deleted groups of which it remembers the rumors that have run.
     DeletedGroups,
-    /// The lives of all origins in a group whose past rumors it remembers, beside one for each rumor that it may retain.
+    /// The streams of all origins in a group, beside one for each rumor that it may retain.
     Origins,
-    /// Those of one origin.
-    Lives,
-    /// The lives in a group of which it remembers the last rumor's number.
-    Positions,
-    /// Its own rumors of which it remembers the exact time.
-    Milestones,
     /// The addresses of senders outside a group.
     Senders,
-    /// The lives of peers whose clocks it has read.
-    Clocks,
     /// The peers whose round trips it has measured.
     Paths,
     /// The seconds for which it retains a rumor.
@@ -56,11 +48,7 @@ impl Bounded {
         Bounded::MissedEdits,
         Bounded::DeletedGroups,
         Bounded::Origins,
-        Bounded::Lives,
-        Bounded::Positions,
-        Bounded::Milestones,
         Bounded::Senders,
-        Bounded::Clocks,
         Bounded::Paths,
         Bounded::RetainedSeconds,
         Bounded::FreshDeletions,

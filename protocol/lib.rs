@@ -26,6 +26,7 @@
 //! | how many peers a round contacts | [`fanout`] |
 //! | which nodes know which others | [`overlay`] |
 //! | which lives of other nodes are believed | [`life`] |
+//! | what time it is, for the stamps of rumors and edits | [`clock`] |
 //! | which member runs an actor that a group has once | [`singleton`] |
 //! | which member gets a message, of those that offer an actor | [`routing`], [`spilling`] |
 //! | what must outlive a process, and how a file holds it | [`durable`] |
@@ -102,6 +103,7 @@ pub mod backlog;
 pub mod bounds;
 mod bridge;
 pub mod call;
+pub mod clock;
 mod chance;
 mod digest;
 pub mod durable;

@@ -12,12 +12,6 @@ pub(crate) const USUAL: Duration = Duration::from_millis(2);
 /// A timer that is this late shows that the process was paused, and not merely busy. A guess.
 pub(crate) const PAUSED: Duration = Duration::from_secs(1);
 
-/// After a pause of this length, the sender of a usual request no longer waits for its answer.
-pub(crate) const LONG_PAUSE: Duration = crate::call::DEFAULT_DEADLINE;
-
-/// The requests that a pause or a partition has delayed arrive together, within this time. A guess.
-pub(crate) const MAX_BURST_TIME: Duration = Duration::from_secs(1);
-
 /// Returns when the next message is due after one that was sent at `sent` and answered at `now`: an interval after that
 /// message, and at least as long after its answer as the answer took.
 pub(crate) fn due(sent: Duration, now: Duration, interval: Duration) -> Duration {
@@ -64,11 +58,6 @@ impl Pauses {
         self.0.iter().map(|pause| pause.end.saturating_sub(pause.start.max(time))).sum()
     }
 
-    /// Returns whether a [long pause](LONG_PAUSE) has just ended.
-    pub(crate) fn follows_long_one(&self, now: Duration) -> bool {
-        let mut recent = self.0.iter().rev().take_while(|pause| now <= pause.end + MAX_BURST_TIME);
-        recent.any(|pause| pause.end - pause.start >= LONG_PAUSE)
-    }
 }
 
 #[cfg(test)]

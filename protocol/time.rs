@@ -17,7 +17,6 @@ pub(crate) struct Micros(i64);
 impl Micros {
     pub(crate) const MIN: Micros = Micros(i64::MIN);
     pub(crate) const ZERO: Micros = Micros(0);
-    pub(crate) const MAX: Micros = Micros(i64::MAX);
 
     pub(crate) const fn new(microseconds: i64) -> Micros {
         Micros(microseconds)
@@ -32,17 +31,10 @@ impl Micros {
         Duration::from_micros(self.0.max(0).unsigned_abs())
     }
 
-    pub(crate) const fn saturating_add(self, other: Micros) -> Micros {
-        Micros(self.0.saturating_add(other.0))
-    }
-
     pub(crate) const fn saturating_sub(self, other: Micros) -> Micros {
         Micros(self.0.saturating_sub(other.0))
     }
 
-    pub(crate) const fn times(self, factor: i64) -> Micros {
-        Micros(self.0 * factor)
-    }
 }
 
 impl Add for Micros {

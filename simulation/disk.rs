@@ -144,7 +144,7 @@ impl Contents {
             life,
             is_returning,
             knows_group: memory.groups.iter().any(|(config, _)| config.gid == *group),
-            has_entered: memory.gossip.get(group).is_some_and(|gossip| gossip.entered),
+            has_entered: memory.gossip.groups.get(group).is_some_and(|gossip| gossip.stay.is_some()),
             skipped: memory.performing,
             durable: Durable {
                 memory,

@@ -321,7 +321,6 @@ impl Net {
 
     fn note_clock(&self, index: usize) {
         let skew = self.skew(index);
-        self.0.timeline.borrow_mut().set_offset(self.now(), index, skew.offset);
         self.note(Fault::Clock(index), !skew.is_right());
     }
 

@@ -14,7 +14,7 @@ use std::{fmt, sync::Arc};
 use chinwag_protocol::{
     identity::{Gid, Nid, NodeAddr},
     swim::{ClusterId, Incarnation},
-    value::{Object, Value},
+    value::{Object, Text, Value},
 };
 use tokio::sync::broadcast::{Receiver, error::RecvError};
 
@@ -85,12 +85,15 @@ pub enum Event {
         /// The group's name.
         gid: Gid,
     },
-    /// This node has missed rumors that no member retains any more, and goes on with the later ones.
+    /// This node has missed rumors, and goes on with the later ones. No member retains them any more, or their service stayed down, or a
+    /// crash of this node has interrupted them. In the last case, they may have run.
     Gap {
         /// The group.
         gid: Gid,
         /// The node that has sent them.
         origin: Nid,
+        /// The service or actor that they call.
+        service: Text,
         /// How many messages they had.
         missed: u64,
     },
@@ -169,11 +172,12 @@ impl Event {
         match self {
             Event::Suspected { by, .. } | Event::Failed { by, .. } => drop(object.insert("by", by.to_string())),
             Event::GroupChanged { gid } => drop(object.insert("gid", gid.as_str())),
-            Event::Gap { gid, origin, missed } => {
+            Event::Gap { gid, origin, service, missed } => {
                 object.extend([
                     ("gid", gid.to_string()),
                     ("sid", origin.sid().to_string()),
                     ("nid", origin.to_string()),
+                    ("service", service.to_string()),
                 ]);
                 object.insert("missed", *missed);
             }

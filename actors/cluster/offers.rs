@@ -4,7 +4,7 @@
 
 use std::{
     any::TypeId,
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -17,11 +17,17 @@ use chinwag_protocol::{
 };
 use indexmap::IndexMap;
 
-use super::offered::{Method, Offered};
+use super::{
+    offered::{Method, Offered},
+    providers::is_unnamed,
+};
 use crate::runtime::owner::Owner;
 
 /// The most actors that one step of a sweep looks at. A guess: they take about a tenth of a millisecond.
 const MAX_SWEPT: usize = 1_024;
+
+/// The most names that are remembered after their offers have ended. A guess: as many as a node has services.
+const MAX_REMEMBERED_NAMES: usize = 4_096;
 
 /// The order of these does not depend on their hashes. A tree would cost a message to one of 100,000 actors twenty misses of the cache.
 type ByName = IndexMap<Text, Arc<Offered>>;
@@ -43,6 +49,9 @@ pub(crate) struct Offers {
     /// The methods of such actors, by the type of the code that lists them. Only looked up, so their order has no effect.
     tables: Mutex<BTreeMap<TypeId, Arc<[Method]>>>,
     has_programs: AtomicBool,
+    /// The names that this process has offered, and those that its former process had. Rumors wait long for these.
+    pub names_of_process: Mutex<BTreeSet<Text>>,
+    pub former_names: BTreeSet<Text>,
 }
 
 impl Owner<Offers> {
@@ -54,6 +63,13 @@ impl Owner<Offers> {
     pub(crate) fn add(&self, offered: Arc<Offered>) {
         if let Some(identity) = offered.identity {
             self.unnamed.lock().insert(identity, offered.name.clone());
+        }
+        if !is_unnamed(&offered.name) {
+            let mut names = self.names_of_process.lock();
+            if names.len() >= 2 * MAX_REMEMBERED_NAMES {
+                names.retain(|name| self.find(name).is_some());
+            }
+            names.insert(offered.name.clone());
         }
         self.has_programs.fetch_or(offered.is_program, Ordering::Relaxed);
         let replaced = self.write().insert(offered.name.clone(), offered.clone());
@@ -86,6 +102,11 @@ impl Owner<Offers> {
 }
 
 impl Offers {
+    /// Creates the registry of a node whose former process has offered these names.
+    pub(crate) fn after(former_names: BTreeSet<Text>) -> Offers {
+        Offers { former_names, ..Offers::default() }
+    }
+
     fn read(&self) -> RwLockReadGuard<'_, ByName> {
         self.offered.read()
     }
@@ -93,6 +114,11 @@ impl Offers {
     /// Returns whether a program beside the node has been offered.
     pub(crate) fn has_programs(&self) -> bool {
         self.has_programs.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether this process or its former one has offered an actor under a name.
+    pub(crate) fn has_had(&self, name: &str) -> bool {
+        self.former_names.contains(name) || self.names_of_process.lock().contains(name)
     }
 
     /// Returns the actor that is offered under a name.

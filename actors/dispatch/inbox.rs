@@ -2,23 +2,24 @@
 //!
 //! ```text
 //! accepted   -> waits behind the earlier ones of its sender to its actor
-//!            -> waits until the node has its method      a rumor only, for 30 s
+//!            -> waits until the node has its service     a rumor only, for 30 s, or while it is retained if the node has offered that
 //!            -> waits until its origin has room          a one-way message only; a rumor is not accepted without
 //!            -> waits for its turn                       unless it is a one-way message for an unnamed actor
-//!            -> is stored as seen                        a rumor only, on a node with a folder for its state
+//!            -> is stored as begun                       a rumor only, on a node with a folder for its state
 //!            -> waits until its service has room         the same; see `persistence/backlog.rs`
-//!            -> goes through the pipeline                again for 60 s if its service is full, and for 30 s if its actor or program is gone
-//!            -> has run, or is logged and counted
+//!            -> goes through the pipeline                again for 60 s if its service is full, and while its actor or program is gone
+//!            -> has run, is logged and counted, or is a gap
 //! ```
 //!
 //! The messages of one sender for one service form a *line*, and one task for each line hands them over in order. Messages that have to
 //! wait for none of this need no line (`unattended.rs`).
 //!
 //! The inbox is bounded where messages are accepted, and drops none silently. Each pair of an origin and a service has a share of the turns, and
-//! rumors that wait for their method are counted apart, so neither a slow actor nor a missing one holds up the others. When a
-//! method comes, the rumors that have waited for it go first. The time for an actor that is gone counts from the arrival of a message or
-//! from the actor's end, whichever is later, so all messages of a line wait at the same time.
+//! rumors that wait for their service are counted apart, so neither a slow actor nor a missing one holds up the others. A one-way message
+//! waits 30 s for an actor that is gone. That time counts from its arrival or from the actor's end, whichever is later, so all messages of
+//! a line wait at the same time.
 
+mod absences;
 mod handing;
 mod programs;
 mod unattended;
@@ -27,25 +28,23 @@ use std::{
     cell::{Cell, RefCell},
     collections::{BTreeMap, VecDeque, btree_map},
     ops::Range,
-    pin::{Pin, pin},
     rc::{Rc, Weak},
     sync::{self, Arc},
     time::Duration,
 };
 
 use chinwag_protocol::{
+    PeerId as _,
     call::{Call, CallError, Client, ErrorKind, Reply},
-    identity::Gid,
+    identity::{Gid, Nid},
     link::posts::{Causes, Letter},
     release_if_empty,
     value::{Text, memory_bytes},
 };
-use futures_util::future::{join_all, select};
-use tokio::{
-    sync::{Mutex, futures::Notified, oneshot},
-    time::{Instant, timeout},
-};
+use futures_util::future::join_all;
+use tokio::{sync::Mutex, time::Instant};
 
+use self::absences::ServiceWait;
 use super::{
     pipeline::Pipeline,
     rights::{check_rights, may_ship_code},
@@ -64,7 +63,6 @@ use crate::{
         task::spawn,
         work::{Work, WorkToken},
     },
-    settings::defaults::TASK_BYTES,
     telemetry::{
         metrics::WaitingLine,
         reports::{MessageKind, is_missing},
@@ -72,13 +70,10 @@ use crate::{
     wiring::tags::check_tags,
 };
 
-/// How long a message waits for a service or method that the node does not have. A guess: enough for a program to load its data.
-const METHOD_WAIT: Duration = Duration::from_secs(30);
+/// How long a message waits for a service that the node does not have. A guess: enough for a program to load its data.
+const SERVICE_WAIT: Duration = Duration::from_secs(30);
 
-/// The longest timer of a line that waits. A pause of the process shows only as far as it makes a timer late. A guess.
-const MAX_SLEEP: Duration = Duration::from_secs(1);
-
-/// How many rumors of a line are stored as seen with the first write. A crash loses those that are stored and have not run. The number is
+/// How many rumors of a line are stored as begun with the first write. After a crash, those that are stored are a gap. The number is
 /// multiplied by four after each batch. A guess.
 const FIRST_BATCH: usize = 8;
 
@@ -116,10 +111,6 @@ type LineKey = (u64, Option<Gid>, Text);
 #[derive(Default)]
 struct InboxLine {
     queue: VecDeque<InboxItem>,
-    /// The rumors whose method was missing at their turn. They came before all in the queue.
-    parked: VecDeque<InboxItem>,
-    /// Wakes the line's task while it has only parked rumors.
-    wake: Option<oneshot::Sender<()>>,
     absence: Absence,
 }
 
@@ -144,8 +135,8 @@ pub(crate) struct Accepted {
     origin: Client,
     /// Identifies its sender: the origin of a rumor, or the stream of one-way messages.
     sender: u64,
-    /// The group in which it spreads, if it is a rumor.
-    rumor_of: Option<Gid>,
+    /// Set for a rumor.
+    rumor_of: Option<RumorSource>,
     /// The memory that it takes.
     pub bytes: usize,
     arrived: Instant,
@@ -160,19 +151,29 @@ pub(crate) struct Accepted {
     work_of_actor: Option<WorkToken>,
 }
 
+/// Where a rumor comes from.
+pub(crate) struct RumorSource {
+    /// The group in which it spreads.
+    pub gid: Gid,
+    /// `None` for a reference node.
+    pub origin: Option<Nid>,
+    /// For how long that group retains rumors.
+    pub retained_age: Duration,
+}
+
 impl Accepted {
-    pub(crate) fn new(
-        call: Call,
-        letters: Option<Vec<Letter>>,
-        origin: Client,
-        sender: u64,
-        rumor_of: Option<Gid>,
-    ) -> Accepted {
+    pub(crate) fn of_rumor(call: Call, letters: Option<Vec<Letter>>, origin: Client, source: RumorSource) -> Accepted {
         let letters = letters.map(|letters| LetterSet { letters, causes: Causes::default() });
-        Accepted::of_set(call, letters, origin, sender, rumor_of)
+        Accepted::of_set(call, letters, origin, source.origin.map_or(0, |origin| origin.bits()), Some(source))
     }
 
-    fn of_set(call: Call, set: Option<LetterSet>, origin: Client, sender: u64, rumor_of: Option<Gid>) -> Accepted {
+    fn of_set(
+        call: Call,
+        set: Option<LetterSet>,
+        origin: Client,
+        sender: u64,
+        rumor_of: Option<RumorSource>,
+    ) -> Accepted {
         let letters = set.as_ref().map_or(&[][..], |set| &set.letters);
         let of_letters = letters.iter().map(|letter| size_of::<Letter>() + letter.message.bytes().len());
         let bytes = memory_bytes(&call.arguments) + of_letters.sum::<usize>();
@@ -205,7 +206,7 @@ impl Accepted {
     }
 
     fn line(&self) -> LineKey {
-        (self.sender, self.rumor_of.clone(), self.call.service.clone())
+        (self.sender, self.rumor_of.as_ref().map(|source| source.gid.clone()), self.call.service.clone())
     }
 
     fn set_aside(&self, room: Permit) {
@@ -241,8 +242,8 @@ struct InboxItem {
     permits: Vec<Permit>,
     /// Set for a rumor on a node with a folder for its state.
     receipt: Option<Rc<Receipt>>,
-    /// How long it waits for its method, if that was missing when it came.
-    may_wait: Option<Duration>,
+    /// Set if its service was missing when it came.
+    wait: Option<ServiceWait>,
     /// Called once, with whichever comes first: the method is missing, a call has its result, or letters are with their actor.
     outcome: Option<Box<dyn FnOnce(Reply)>>,
 }
@@ -334,8 +335,7 @@ impl Inbox {
     /// Returns whether a message has not ended that is not news of the membership.
     pub(crate) fn has_messages_of_users(&self) -> bool {
         let lines = self.lines.borrow();
-        let queued =
-            lines.values().flat_map(|line| line.queue.iter().chain(&line.parked)).map(|queued| &queued.message);
+        let queued = lines.values().flat_map(|line| &line.queue).map(|queued| &queued.message);
         let begun = Vec::from_iter(self.begun.borrow().iter().filter_map(Weak::upgrade));
         !self.unattended().is_empty() || queued.chain(&begun).any(|message| !message.call.is_protocol())
     }
@@ -360,13 +360,15 @@ impl Inbox {
         let line = message.line();
         let permits = Vec::new();
         let mut queued =
-            InboxItem { message: Rc::new(message), permits, receipt, may_wait: None, outcome: Some(Box::new(outcome)) };
+            InboxItem { message: Rc::new(message), permits, receipt, wait: None, outcome: Some(Box::new(outcome)) };
         let count = queued.message.count().saturating_sub(queued.first_not_begun());
         if count > 0 {
             *self.unfinished.borrow_mut().entry(queued.message.origin).or_default() += count;
         }
-        if let Some(why) = self.lacks(&queued.message) {
-            self.park(&mut queued, why);
+        if let Some(why) = self.lacks(&queued.message)
+            && !self.let_wait(&mut queued, &why)
+        {
+            return self.give_up(queued, why);
         }
         let mut lines = self.lines.borrow_mut();
         let waiting = lines.entry(line).or_insert_with_key(|line| {
@@ -379,36 +381,6 @@ impl Inbox {
             self.set_all_aside([queued.message.clone()]);
         }
         waiting.queue.push_back(queued);
-        // dropping the sender wakes the line's task
-        waiting.wake = None;
-    }
-
-    /// Lets a rumor wait for its method if there is room for that, and tells its sender that the method is missing.
-    fn park(&self, queued: &mut InboxItem, why: CallError) {
-        let state = &self.pipeline.state;
-        let message = queued.message.clone();
-        let mut wait = Duration::ZERO;
-        if message.rumor_of.is_some() && !self.is_for_others(&message) && !is_unnamed(&message.call.service) {
-            match state
-                .budgets
-                .unrouted
-                .take(client_of(Client::NODE, &message.call.service), TASK_BYTES + message.bytes)
-            {
-                Ok(permit) => {
-                    message.set_aside(permit);
-                    wait = METHOD_WAIT;
-                }
-                // A node that has just started gets all that it has missed at once. These rumors wait in their origin's share of the
-                // inbox, which slows that origin. The node's own rumors do not, so that it never slows itself.
-                Err(_) if state.now() < METHOD_WAIT && message.origin != Client::NODE => wait = METHOD_WAIT,
-                Err(_) => {}
-            }
-        }
-        if !wait.is_zero() {
-            self.pipeline.caller.wiring().reports.rumor_waits(&message.call, wait);
-            queued.may_wait = Some(wait);
-        }
-        queued.report_outcome(Err(why));
     }
 
     /// Hands the messages of a line to their service, in order.
@@ -417,38 +389,19 @@ impl Inbox {
         let mut batch = FIRST_BATCH;
         let mut pace = Pace::new();
         let turns = &state.budgets.performing;
-        let added = self.pipeline.table.borrow().added.clone();
-        let mut change = pin!(added.notified());
-        loop {
-            // the rumors that have waited for a method go before those that come after it
-            let has_changed = change.as_mut().enable();
-            if has_changed {
-                change.set(added.notified());
-            }
-            let (mut first, lacking) = match self.take_next(&line, has_changed) {
-                Some(next) => next,
-                None if self.wait_for_method(&line, change.as_mut()).await => continue,
-                None => break,
-            };
-            if let Some(why) = lacking {
-                if let Some(receipt) = &first.receipt {
-                    receipt.store().await;
-                }
-                self.give_up(first, why);
-                continue;
-            }
+        while let Some(mut first) = self.take_next(&line).await {
             self.note_begun(&first);
             let origin = first.message.origin;
             let client = client_of(origin, &first.message.call.service);
             self.take_turn(&mut first, client).await;
-            if first.receipt.is_none() {
+            // while a service is down, a rumor is stored only for its own attempt
+            if first.receipt.is_none() || absence.get().is_some() {
                 self.hand_over(first, &mut pace, &absence).await;
                 continue;
             }
             // all that have their turn are stored by one write
             let mut ready = vec![first];
             while ready.len() < batch
-                && !change.as_mut().enable()
                 && let Some(InboxLine { queue, .. }) = self.lines.borrow_mut().get_mut(&line)
                 && queue.front().is_some_and(|queued| self.lacks(&queued.message).is_none())
                 && let Some(turn) = turns.try_turn(client)
@@ -499,31 +452,11 @@ impl Inbox {
         begun.push_back(Rc::downgrade(&queued.message));
     }
 
-    /// Returns the messages of a line that have begun or are in its queue.
-    fn messages_of(&self, line: &LineKey) -> Vec<Rc<Accepted>> {
-        let lines = self.lines.borrow();
-        let begun = self.begun.borrow();
-        let begun = begun.iter().filter_map(Weak::upgrade).filter(|message| message.line() == *line);
-        let queued = lines.get(line).into_iter().flat_map(|waiting| &waiting.queue);
-        begun.chain(queued.map(|queued| queued.message.clone())).collect()
-    }
-
-    /// Takes rumors whose actor is gone out of their origin's share, so that its rumors for other actors go on.
-    fn set_all_aside(&self, messages: impl IntoIterator<Item = Rc<Accepted>>) {
-        let unrouted = &self.pipeline.state.budgets.unrouted;
-        // they were accepted, so they may exceed that bound once
-        if unrouted.fill().share() < 1.0 {
-            for message in messages.into_iter().filter(|message| !message.is_set_aside.get()) {
-                message.set_aside(unrouted.charge(client_of(Client::NODE, &message.call.service), message.bytes));
-            }
-        }
-    }
-
     /// Describes the lines in which messages wait for an actor that is missing, or behind another one. Each has the time of its oldest.
     pub(crate) fn waiting(&self) -> impl Iterator<Item = WaitingLine> {
         let lines = self.lines.borrow();
         let begun = self.begun.borrow();
-        let queued = lines.values().flat_map(|waiting| waiting.parked.iter().chain(&waiting.queue));
+        let queued = lines.values().flat_map(|waiting| &waiting.queue);
         let mut oldest = BTreeMap::<LineKey, (Rc<Accepted>, usize)>::new();
         for message in begun.iter().filter_map(Weak::upgrade).chain(queued.map(|queued| queued.message.clone())) {
             let more = message.count();
@@ -534,11 +467,11 @@ impl Inbox {
             let is_missing = self.lacks(&message).is_some() || self.is_gone(&message);
             let is_refused = self.program_of(&message).is_some_and(|program| program.absence.get().is_some());
             let line = match &message.rumor_of {
-                Some(gid) => format!("{count} rumors of {gid} for {service}"),
+                Some(RumorSource { gid, .. }) => format!("{count} rumors of {gid} for {service}"),
                 None => format!("{count} one-way messages for {service}"),
             };
             let waits_for = match (is_missing, is_refused) {
-                (true, _) => "the node to offer their actor and method",
+                (true, _) => "the node to offer their actor",
                 (false, true) => "their program to take messages",
                 (false, false) => "their handler",
             };
@@ -563,66 +496,14 @@ impl Inbox {
         })
     }
 
-    /// Takes the next message of a line, and parks those before it that still wait for their method. A message comes with an error if its
-    /// method is missing and it may wait no longer.
-    fn take_next(&self, line: &LineKey, has_new_methods: bool) -> Option<(InboxItem, Option<CallError>)> {
-        let mut lines = self.lines.borrow_mut();
-        let InboxLine { queue, parked, .. } = lines.get_mut(line)?;
-        if has_new_methods && !parked.is_empty() {
-            parked.append(queue);
-            std::mem::swap(parked, queue);
-        }
-        let waits =
-            |queued: &InboxItem| self.time_left(queued).is_some_and(|left| !left.is_zero()) && !self.has_ended();
-        loop {
-            let has_waited_enough = parked.front().is_some_and(|queued| !waits(queued));
-            let queued = if has_waited_enough { parked.pop_front()? } else { queue.pop_front()? };
-            // Only a message whose method was missing when it came has reported its outcome by now. Any other one goes on even if the
-            // method is missing now, because the program may be replacing its actor.
-            let lacking = if queued.outcome.is_none() { self.lacks(&queued.message) } else { None };
-            if lacking.is_none() || !waits(&queued) {
-                return Some((queued, lacking));
-            }
-            parked.push_back(queued);
-        }
-    }
-
-    /// Waits until a line with only parked rumors may have something to do. Returns false if it has none.
-    async fn wait_for_method(&self, line: &LineKey, change: Pin<&mut Notified<'_>>) -> bool {
-        let (wake, woken) = oneshot::channel();
-        let left = self.lines.borrow_mut().get_mut(line).and_then(|waiting| {
-            waiting.wake = Some(wake);
-            self.time_left(waiting.parked.front()?)
-        });
-        let Some(left) = left else { return false };
-        self.wait(left.min(MAX_SLEEP), select(change, woken)).await;
-        true
-    }
-
-    /// Returns how much longer a message may wait for its method, if it does.
-    fn time_left(&self, queued: &InboxItem) -> Option<Duration> {
-        Some(queued.may_wait?.saturating_sub(self.running_time_since(queued.message.added_at)))
-    }
-
-    /// Returns for how long the process has run since some time. A program cannot offer an actor while it is suspended, so a message
-    /// would otherwise be given up at the moment at which the program continues.
-    fn running_time_since(&self, time: Duration) -> Duration {
-        let state = &self.pipeline.state;
-        state.now().saturating_sub(time).saturating_sub(state.paths.paused_since(time))
-    }
-
-    /// Waits for an event for at most this long, and reports it if the process was paused meanwhile.
-    async fn wait(&self, longest: Duration, event: impl Future) {
-        let state = &self.pipeline.state;
-        let due = state.now() + longest;
-        drop(timeout(state.clock.to_real(longest), event).await);
-        let now = state.now();
-        state.paths.note_timer(now, now.saturating_sub(due));
-    }
-
     /// Ends the messages that have not begun.
     fn give_up(&self, mut queued: InboxItem, why: CallError) {
-        self.fail_from(&queued.message, queued.first_not_begun(), &why);
+        let first = queued.first_not_begun();
+        if queued.wait.is_some_and(|wait| wait.is_for_offer) && !self.has_ended() {
+            self.end_in_gap(&queued.message, queued.message.count() - first, &why);
+        } else {
+            self.fail_from(&queued.message, first, &why);
+        }
         queued.report_outcome(Err(why));
     }
 
@@ -634,20 +515,14 @@ impl Inbox {
         }
     }
 
-    /// Whether the service of a message has been withdrawn, or its actor has stopped.
-    fn is_gone(&self, message: &Accepted) -> bool {
-        let names = self.call_without_arguments(message);
-        let offered = self.pipeline.caller.wiring().offers.find(&names.service);
-        let is_withdrawn = self.pipeline.lacks(&names).is_some_and(|why| why.kind != ErrorKind::UnknownMethod);
-        is_withdrawn || offered.is_some_and(|offered| !offered.is_connected())
-    }
-
     /// Returns the call of a message without its arguments. An actor that the node offers in the rumor's group comes before one that
     /// it offers everywhere.
     fn call_without_arguments(&self, Accepted { call, rumor_of, .. }: &Accepted) -> Call {
         let offers = &self.pipeline.caller.wiring().offers;
         let offered = match rumor_of {
-            Some(gid) if call.gid.is_local() && !offers.is_empty() => offers.find(&name_in(gid, &call.service)),
+            Some(RumorSource { gid, .. }) if call.gid.is_local() && !offers.is_empty() => {
+                offers.find(&name_in(gid, &call.service))
+            }
             _ => None,
         };
         let service = offered.map_or_else(|| call.service.clone(), |offered| offered.name.clone());
@@ -659,7 +534,9 @@ impl Inbox {
         let wiring = self.pipeline.caller.wiring();
         check_tags(&wiring.me, &wiring.cluster.facts, call, call.arguments.get(1))
             .is_err_and(|why| why.kind == ErrorKind::NoOffer)
-            && rumor_of.as_ref().is_some_and(|gid| is_offered(&wiring.cluster.facts.known(), gid, &call.service))
+            && rumor_of
+                .as_ref()
+                .is_some_and(|source| is_offered(&wiring.cluster.facts.known(), &source.gid, &call.service))
     }
 
     fn has_ended(&self) -> bool {

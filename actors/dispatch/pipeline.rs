@@ -417,7 +417,7 @@ impl Pipeline {
             (Some(method), membership) if method.is_gossip() || membership.is_some() => {
                 FromPeer::read(method, &request)
             }
-            (None, _) if matches!(&*request.call.method, "progress" | "positions") => {
+            (None, _) if matches!(&*request.call.method, "clock" | "holds" | "progress") => {
                 return Response::delivered(wiring.actors.gossip.deliver(request));
             }
             // the news that rumors carry

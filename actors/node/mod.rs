@@ -21,6 +21,7 @@ use std::{
     rc::Rc,
     sync::{Arc, OnceLock},
     thread,
+    time::Duration,
 };
 
 use actix::{Actor, Context, Handler};
@@ -32,6 +33,7 @@ use chinwag_protocol::{
     lifecycle::Input,
     roster::Rosters,
 };
+use tokio::time::Instant;
 
 use crate::{
     cluster::zone_meter::ZoneMeter,
@@ -47,7 +49,7 @@ use crate::{
     lifecycle::part::Parts,
     local::{
         comm,
-        gossip::{self, Gossip, GossipPart, GossipState, KnownLives, LivenessObserver},
+        gossip::{self, Gossip, GossipPart, GossipState, LivenessObserver},
         groups::{self, map::GroupMap},
         load_sources::LoadSources,
         membership::{self, Membership, MembershipPart, Owned},
@@ -72,7 +74,7 @@ use crate::{
     },
     request::{Invoke, Request, Response},
     runtime::{
-        clock::Uptime,
+        clock::{Uptime, WallClock},
         extensions::Extensions,
         guest,
         owner::{Owner, Published},
@@ -88,6 +90,7 @@ use crate::{
         group_changes::GroupChanges,
         keys::Keys,
         messages::StartService,
+        node_clock::NodeClock,
         node_time::NodeTime,
         node_wiring::{NodeWiring, PostQueue, SharedSettings, Shortcuts, ThreadComms},
         outboxes::Outboxes,
@@ -116,7 +119,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     environment.members.serve(&mut known);
     let mut rosters = Rosters::new(me.key(), settings.membership.on, &known, &environment.members)
         .forgetting_after(settings.membership.detection.forget_after);
-    let Restored { saving, returning, former, epoch, tags, permanent, values, eras } = match environment.durable {
+    let Restored { saving, returning, former, tags, permanent, values, eras } = match environment.durable {
         Some(durable) => restore(&me, clock, durable, &mut known, &mut rosters),
         None => Restored::default(),
     };
@@ -128,9 +131,17 @@ pub fn start(environment: Environment) -> NodeHandle {
     let standing = Owner::new(OwnStanding::new(environment.incarnation, has_joined, group_changes.clone()));
     let facts = Owner::new(Facts::new(&me, environment.zones));
     let founded = Published::owned(founded);
-    let offers = Owner::new(Offers::default());
+    let offers = Owner::new(Offers::after(former.offered.clone()));
     let stage = Owner::new(Stage::new());
-    let group_map = GroupMap::new(known, rosters, group_changes.clone(), uptime, stage.publish());
+    let wall_clock = match environment.time_of_day {
+        Some(read) => WallClock::Given(read),
+        None => WallClock::Steady { shown: Duration::from_millis(environment.incarnation), at: Instant::now(), clock },
+    };
+    let hybrid_clock = Rc::new(NodeClock::new(former.born, wall_clock.clone(), uptime));
+    if has_joined {
+        hybrid_clock.be_born();
+    }
+    let group_map = GroupMap::new(known, rosters, group_changes.clone(), hybrid_clock.clone());
     let group_map = Rc::new(group_map);
 
     let given = Given {
@@ -142,7 +153,8 @@ pub fn start(environment: Environment) -> NodeHandle {
         about: environment.about,
         load: environment.load,
         incarnation: environment.incarnation,
-        time_of_day: environment.time_of_day,
+        wall_clock,
+        hybrid_clock,
         uptime,
         acquainted: environment.acquainted,
         returning,
@@ -159,7 +171,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     let table = Published::owned(Table::new(state.scripts.directory.clone(), (&state.settings).into()));
     let membership_state = membership::create_state(&state, Owned { standing, facts, groups: group_map.clone() });
     let published_membership = membership_state.as_ref().map(|membership| membership.publish());
-    let gossip_state = Rc::new(GossipState::new(former, epoch, &state.settings, founded));
+    let gossip_state = Rc::new(GossipState::new(former, &state.settings, founded));
 
     // the addresses exist before the actors, because the actors have each other's addresses
     let routes = Supervised::new("routes");
@@ -321,13 +333,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     let own_services = RefCell::new(own_services);
     routes.start(move || Routes::new(owner.methods(), starters.clone(), own_services.take()));
     let keeping = keep_saving(&state, &gossip_state, &published_membership, &caller);
-    let lives = KnownLives {
-        membership: published_membership,
-        standing: state.standing.clone(),
-        stage: wiring.stage.clone(),
-        born: state.incarnation,
-    };
-    let liveness = LivenessObserver { lives, address: wiring.actors.membership.clone() };
+    let liveness = LivenessObserver { membership: published_membership, address: wiring.actors.membership.clone() };
     gossip.start({
         let state = state.clone();
         let caller = caller.clone();

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, future::pending, rc::Rc};
 
 use chinwag_protocol::{
-    durable::{self, Recorder, StoredDepartures},
+    durable::{self, GossipMemory, Recorder, StoredDepartures},
     group::Groups,
     identity::{Gid, NodeAddr},
     roster::{Rosters, StoredGroups},
@@ -14,11 +14,7 @@ use futures_util::future::OptionFuture;
 use tokio::sync::Notify;
 
 use crate::{
-    local::{
-        gossip::{FormerGossip, GossipState},
-        groups::arguments::usable_options,
-        membership::PublishedMembership,
-    },
+    local::{gossip::GossipState, groups::arguments::usable_options, membership::PublishedMembership},
     persistence::saving::Saving,
     platform::durable::{Durable, StoredHistory},
     runtime::clock::Clock,
@@ -33,8 +29,7 @@ use crate::{
 pub(super) struct Restored {
     pub saving: Option<Rc<Saving>>,
     pub returning: Option<Returning>,
-    pub former: FormerGossip,
-    pub epoch: i64,
+    pub former: GossipMemory,
     pub tags: BTreeMap<String, Value>,
     pub permanent: Vec<durable::Service>,
     pub values: BTreeMap<Gid, Saved>,
@@ -49,23 +44,18 @@ pub(super) fn restore(
     known: &mut Groups,
     rosters: &mut Rosters,
 ) -> Restored {
-    let StoredHistory { rosters: mut stored, first_life, written_at, mut stays, counts, eras, mut departures } =
-        storage.take_history();
-    let recorder = Recorder::new(&memory, epoch).with_stays(&stays).with_history(&departures, stored.keys());
+    let StoredHistory { rosters: mut stored, first_life, written_at, eras, mut departures } = storage.take_history();
+    let recorder = Recorder::new(&memory).with_history(&departures, stored.keys());
     if let Some((_, all)) = memory.groups.iter().find(|(config, _)| config.gid.is_all()) {
         departures.complete(all, &memory.lives, &memory.left);
     }
     let was_clock_set_back = written_at.is_some_and(|written| written.cast_signed() > epoch);
-    if was_clock_set_back {
-        // every rumor may look older than these
-        stays.clear();
-    }
     let former_lives = first_life.unwrap_or(memory.former_life)..=memory.former_life;
     if memory.performing > 0 {
         log::warn!(
             target: "chinwag::data",
             "{me} ended while it performed {} messages of gossip, which it may not have performed to the end; it does not perform \
-             them again",
+             them again, and reports a gap",
             memory.performing
         );
     }
@@ -95,8 +85,7 @@ pub(super) fn restore(
         saving: Some(Rc::new(saving)),
         // a node that starts for the first time does not join members again
         returning: memory.node.is_some().then_some(returning),
-        former: FormerGossip { life: memory.former_life, groups: memory.gossip, stays, counts },
-        epoch,
+        former: memory.gossip,
         tags: memory.tags,
         permanent: memory.services,
         values,
@@ -151,14 +140,20 @@ pub(super) fn keep_saving(
             hub.with(|values| recorder.values(&hub.gid, &mut values.replica));
         }
         let Some(state) = weak.upgrade() else { return };
+        gossip.record(recorder, &state);
         if is_frozen {
             if let Some(membership) = &membership {
                 membership.borrow().record_failures(recorder, &state);
             }
-            gossip.record_changed_stays(recorder, &state);
             return;
         }
         recorder.life(state.standing.life());
+        let mut offered = wiring.offers.names_of_process.lock().clone();
+        // the program may have yet to offer these again
+        if state.now() < state.settings.retained_age {
+            offered.extend(wiring.offers.former_names.iter().cloned());
+        }
+        recorder.offered_names(offered);
         for gid in recorder.rosters(&state.rosters.borrow(), &state.groups.borrow()) {
             log::error!(target: "chinwag::data", "the group {gid} is too large to be saved");
         }
@@ -169,7 +164,6 @@ pub(super) fn keep_saving(
             let reloaded = wiring.cluster.facts.reloaded_tags.lock();
             recorder.tags(own, reloaded.as_ref().unwrap_or(&state.settings.membership.tags));
         }
-        gossip.record(recorder, &state);
     });
     let ending = saving.clone();
     let saver = Saver(saving);

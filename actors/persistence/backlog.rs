@@ -1,11 +1,14 @@
-//! [`RumorBacklog`]: the rumors that a node with a folder for its state has accepted and not begun.
+//! [`RumorBacklog`]: the rumors that a node with a folder for its state has accepted and not finished.
 //!
 //! ```text
-//! accepted -> has its turn: stored as seen -> its service has room: begun -> ended
-//!     '------------------------'-> the node stops: written into the file, and accepted by the next process
+//! unstored --- has its turn ---> at risk --- its service has room ---> running ---> ended
+//!    |                            |   ^
+//!    |   the node stops, or       v   | has its turn again, perhaps in the next process
+//!    '-- the service is down --> in the file
 //! ```
 //!
-//! A message that its service has refused has not begun, and is left to the next process, too.
+//! After a crash, the next process fetches an unstored rumor from its peers, reports one at risk as a gap, and runs one in the file. A
+//! message that its service has refused has not begun.
 
 use std::{
     cell::{Cell, RefCell},
@@ -16,8 +19,9 @@ use std::{
 
 use chinwag_protocol::{
     call::CallError,
+    clock::HybridTime,
     durable::{LeftRumor, Purpose},
-    identity::{Gid, Nid},
+    identity::{Gid, Nid, NodeAddr},
     peer::Shared,
     release_if_empty,
     rumor::{Id, Intake, Rumor, Size, Urgency},
@@ -31,17 +35,29 @@ use tokio::{
 use super::saving::Saving;
 use crate::runtime::errors::stopping;
 
-/// Makes a rumor of a group part of what is stored as seen.
-pub(crate) type Reserve = Box<dyn Fn(&Gid, &Id<Nid>)>;
+/// What the [ledger](chinwag_protocol::rumor::Ledger) of a group has to learn before the next batch is written.
+pub(crate) struct RumorStep {
+    pub gid: Gid,
+    pub id: Id<Nid>,
+    pub kind: StepKind,
+    pub messages: u64,
+}
 
-/// The rumors that a node has accepted and not begun.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StepKind {
+    Begin,
+    Finish,
+}
+
+/// The rumors that a node has accepted and not finished.
 pub(crate) struct RumorBacklog {
-    pub saving: Rc<Saving>,
-    reserve: Reserve,
+    saving: Rc<Saving>,
+    me: NodeAddr,
     /// By the order of their acceptance.
     waiting: RefCell<BTreeMap<u64, Rc<BacklogRumor>>>,
     last_number: Cell<u64>,
     services: RefCell<BTreeMap<Text, Rc<ServiceBacklog>>>,
+    steps: RefCell<Vec<RumorStep>>,
 }
 
 struct BacklogRumor {
@@ -51,14 +67,22 @@ struct BacklogRumor {
     message: Shared,
     count: usize,
     begun: Cell<usize>,
-    /// Whether a crash would lose its messages, so that they count as being run.
-    is_at_risk: Cell<bool>,
-    /// Whether the file has the whole rumor.
-    is_in_file: Cell<bool>,
-    /// The indices of the messages that were begun, and were refused while the node stops.
+    storage: Cell<RumorStorage>,
+    /// How many of its messages a crash would lose.
+    at_risk: Cell<usize>,
+    /// The indices of the messages that were begun, and that their service has refused.
     refused: RefCell<BTreeSet<usize>>,
-    /// The index from which its messages have been left to the next process.
-    left_from: Cell<Option<usize>>,
+}
+
+/// What the file says of the messages of a rumor that have yet to begin.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RumorStorage {
+    Unstored,
+    AtRisk,
+    /// The next process runs those from this index on.
+    InFile {
+        first: usize,
+    },
 }
 
 impl BacklogRumor {
@@ -83,14 +107,15 @@ struct ServiceBacklog {
 }
 
 impl RumorBacklog {
-    /// Creates the backlog of a node whose file has rumors up to this number.
-    pub(crate) fn new(saving: Rc<Saving>, last_number: u64, reserve: Reserve) -> RumorBacklog {
+    /// Creates the backlog of the node `me`, whose file has rumors up to this number.
+    pub(crate) fn new(saving: Rc<Saving>, me: NodeAddr, last_number: u64) -> RumorBacklog {
         RumorBacklog {
             saving,
-            reserve,
+            me,
             waiting: Default::default(),
             last_number: Cell::new(last_number),
             services: Default::default(),
+            steps: Default::default(),
         }
     }
 
@@ -119,42 +144,93 @@ impl RumorBacklog {
             message,
             count,
             begun: Cell::new(begun),
-            is_at_risk: Cell::new(false),
-            is_in_file: Cell::new(left.is_some()),
+            storage: Cell::new(if left.is_some() {
+                RumorStorage::InFile { first: begun }
+            } else {
+                RumorStorage::Unstored
+            }),
+            at_risk: Cell::new(0),
             refused: RefCell::default(),
-            left_from: Cell::new(None),
         });
         self.waiting.borrow_mut().insert(number, waiting.clone());
         Rc::new(Receipt { backlog: self.clone(), waiting, service })
     }
 
-    /// Returns the rumors that have not begun, because the node stops. They count as seen from now on. A further call returns those of
-    /// which more messages have been refused since.
-    pub(crate) fn leave(&self) -> Vec<LeftRumor> {
-        let all = Vec::from_iter(self.waiting.borrow().values().cloned());
-        let waiting = all.into_iter().filter(|waiting| {
-            let first = waiting.first_to_leave();
-            first < waiting.count && waiting.left_from.replace(Some(first)) != Some(first)
-        });
-        let leave = |waiting: Rc<BacklogRumor>| {
-            if waiting.is_at_risk.take() {
-                self.saving.performed(waiting.rest());
+    /// Takes the steps since the last call.
+    pub(crate) fn take_steps(&self) -> Vec<RumorStep> {
+        self.steps.take()
+    }
+
+    fn note_step(&self, rumor: &BacklogRumor, kind: StepKind, messages: usize) {
+        let messages = messages as u64;
+        let mut steps = self.steps.borrow_mut();
+        match steps.last_mut() {
+            Some(last) if last.kind == kind && last.id == rumor.id && last.gid == rumor.gid => {
+                last.messages += messages
             }
-            (self.reserve)(&waiting.gid, &waiting.id);
-            let rumor = Rumor {
-                id: waiting.id.clone(),
-                hop: 1,
-                age: Duration::ZERO,
-                urgency: Urgency::Normal,
-                replay: false,
-                former: None,
-                size: Size::default(),
-                message: waiting.message.clone(),
-            };
-            let purpose = Purpose::Perform { begun: waiting.first_to_leave() };
-            LeftRumor::new(waiting.number, waiting.gid.clone(), rumor, purpose)
+            _ => steps.push(RumorStep { gid: rumor.gid.clone(), id: rumor.id.clone(), kind, messages }),
+        }
+        self.saving.touch();
+    }
+
+    fn put_at_risk(&self, rumor: &BacklogRumor, messages: usize) {
+        rumor.at_risk.set(rumor.at_risk.get() + messages);
+        self.saving.performs(messages);
+        self.note_step(rumor, StepKind::Begin, messages);
+    }
+
+    fn end_risk(&self, rumor: &BacklogRumor, messages: usize) {
+        let messages = messages.min(rumor.at_risk.get());
+        if messages > 0 {
+            rumor.at_risk.set(rumor.at_risk.get() - messages);
+            self.saving.performed(messages);
+            self.note_step(rumor, StepKind::Finish, messages);
+        }
+    }
+
+    /// Writes the rumors into the file that have not begun, because the node stops. Returns how many have changed there.
+    pub(crate) fn leave(&self) -> usize {
+        self.waiting.borrow().values().filter(|rumor| self.put_in_file(rumor)).count()
+    }
+
+    /// Writes the messages of a rumor into the file that have not run, if there are any. Returns whether that is new.
+    fn put_in_file(&self, waiting: &BacklogRumor) -> bool {
+        let first = waiting.first_to_leave();
+        let end = match waiting.storage.get() {
+            RumorStorage::InFile { first } => first,
+            RumorStorage::Unstored | RumorStorage::AtRisk => waiting.count,
         };
-        waiting.map(leave).collect()
+        if first >= end {
+            return false;
+        }
+        let rumor = Rumor {
+            id: waiting.id.clone(),
+            hop: 1,
+            stamp: HybridTime::ZERO,
+            previous: None,
+            age: Duration::ZERO,
+            urgency: Urgency::Normal,
+            replay: false,
+            size: Size::default(),
+            message: waiting.message.clone(),
+        };
+        if !self.write(&LeftRumor::new(waiting.number, waiting.gid.clone(), rumor, Purpose::Perform { begun: first })) {
+            return false;
+        }
+        match waiting.storage.replace(RumorStorage::InFile { first }) {
+            RumorStorage::Unstored => self.note_step(waiting, StepKind::Begin, 0),
+            RumorStorage::AtRisk | RumorStorage::InFile { .. } => self.end_risk(waiting, end - first),
+        }
+        true
+    }
+
+    /// Adds a rumor to the next batch. Returns whether it can be written.
+    pub(crate) fn write(&self, left: &LeftRumor) -> bool {
+        let written = self.saving.record(|recorder| recorder.leave_rumor(&self.me, left));
+        if let Err(why) = &written {
+            log::error!(target: "chinwag::data", cause:% = why; "a rumor of {} cannot be saved: {why}", left.gid);
+        }
+        written.is_ok()
     }
 }
 
@@ -175,35 +251,31 @@ impl Receipt {
         if self.backlog.saving.is_closed() { Err(stopping(&"this message")) } else { Ok(()) }
     }
 
-    /// Makes the next batch say that the rumor is being run, unless the node begins no more. Returns whether that is new.
-    pub(crate) fn mark(&self) -> bool {
-        !self.backlog.saving.is_closed() && self.mark_by(|gid, id| (self.backlog.reserve)(gid, id))
-    }
-
-    /// Marks the rumor as being run, for a caller that has its group at hand and reserves it there with `reserve`. Returns whether
-    /// the mark is new.
-    ///
-    /// This also marks a rumor that the node will not begin any more, so that a crash counts it until the file has it.
-    pub(crate) fn mark_by(&self, reserve: impl FnOnce(&Gid, &Id<Nid>)) -> bool {
-        let saving = &self.backlog.saving;
-        let waiting = &self.waiting;
-        if waiting.is_at_risk.replace(true) {
-            return false;
-        }
-        saving.performs(waiting.rest());
-        if waiting.is_in_file.take() {
-            saving.record(|recorder| recorder.remove_rumor(waiting.number));
-        } else {
-            reserve(&waiting.gid, &waiting.id);
-        }
-        true
-    }
-
-    /// Stores the rumor as seen.
+    /// Stores that the rumor is being run, unless the node begins no more.
     pub(crate) async fn store(&self) {
-        if self.mark() {
-            self.backlog.saving.saved().await;
+        let Receipt { backlog, waiting, .. } = self;
+        if backlog.saving.is_closed() {
+            return;
         }
+        let first = match waiting.storage.replace(RumorStorage::AtRisk) {
+            RumorStorage::AtRisk => return,
+            RumorStorage::Unstored => 0,
+            RumorStorage::InFile { first } => {
+                backlog.saving.record(|recorder| recorder.remove_rumor(waiting.number));
+                first
+            }
+        };
+        backlog.put_at_risk(waiting, waiting.count.saturating_sub(first));
+        backlog.saving.saved().await;
+    }
+
+    /// Returns once the file says that the rumor is being run. Another rumor that finds the service down can undo that during the write.
+    async fn store_until_at_risk(&self) -> Result<(), CallError> {
+        while self.waiting.storage.get() != RumorStorage::AtRisk {
+            self.check_open()?;
+            self.store().await;
+        }
+        self.check_open()
     }
 
     /// Waits until the service has room, and begins at least one message and at most this many.
@@ -219,13 +291,13 @@ impl Receipt {
                 break;
             }
         }
-        self.check_open()?;
+        self.store_until_at_risk().await?;
         let count = intake.borrow().room().min(most).max(1);
         let began = Instant::now();
         self.waiting.begun.set(self.begun() + count);
         let begin = |_| {
             intake.borrow_mut().begun();
-            RunningMessage { receipt: self.clone(), began }
+            RunningMessage { receipt: self.clone(), began, is_left: Cell::new(false) }
         };
         Ok((0..count).map(begin).collect())
     }
@@ -233,25 +305,22 @@ impl Receipt {
 
 impl Drop for Receipt {
     fn drop(&mut self) {
-        let backlog = &self.backlog;
-        let waiting = &self.waiting;
+        let Receipt { backlog, waiting, service } = self;
         let first = waiting.first_to_leave();
-        let overtaken = waiting.refused.borrow().range(..first).count();
-        if overtaken > 0 {
-            log::warn!(
-                target: "chinwag::data",
-                "this node stops, and gives up {overtaken} messages of gossip that their service has refused while it took later ones"
-            );
-        }
         if !backlog.saving.is_closed() || first >= waiting.count {
             backlog.waiting.borrow_mut().remove(&waiting.number);
             release_if_empty(&mut backlog.waiting.borrow_mut());
-            if waiting.is_at_risk.take() {
-                backlog.saving.performed(waiting.rest());
+            match waiting.storage.get() {
+                RumorStorage::Unstored => backlog.note_step(waiting, StepKind::Begin, 0),
+                RumorStorage::AtRisk => {}
+                RumorStorage::InFile { .. } => backlog.saving.record(|recorder| recorder.remove_rumor(waiting.number)),
             }
+            // A message that was refused in a stop while a later one has run stays at risk, so that the next process reports it.
+            let overtaken = waiting.refused.borrow().len();
+            backlog.end_risk(waiting, waiting.at_risk.get().saturating_sub(overtaken));
         }
         // the other reference is that of the map
-        if Rc::strong_count(&self.service) == 2 {
+        if Rc::strong_count(service) == 2 {
             backlog.services.borrow_mut().remove(waiting.message.calls().0);
         }
     }
@@ -261,17 +330,47 @@ impl Drop for Receipt {
 pub(crate) struct RunningMessage {
     receipt: Rc<Receipt>,
     began: Instant,
+    /// Whether it is left to the next process.
+    is_left: Cell<bool>,
 }
 
 impl RunningMessage {
-    /// Leaves the message with this index to the next process if the node stops. Its service has refused it.
+    /// Notes that its service has refused this message, which has that index, for a reason that can pass.
+    pub(crate) fn note_refusal(&self, index: usize) {
+        self.receipt.waiting.refused.borrow_mut().insert(index);
+    }
+
+    /// Leaves a message that was refused to the next process if the node stops.
     ///
     /// # Errors
     /// [`Stopping`](chinwag_protocol::call::ErrorKind::Stopping) if it is left.
-    pub(crate) fn leave_if_stopping(&self, index: usize) -> Result<(), CallError> {
-        self.receipt.check_open().inspect_err(|_| {
-            self.receipt.waiting.refused.borrow_mut().insert(index);
-        })
+    pub(crate) fn leave_if_stopping(&self) -> Result<(), CallError> {
+        self.receipt.check_open().inspect_err(|_| self.is_left.set(true))
+    }
+
+    /// Makes all messages safe from a crash that were stored as being run by this one's service, and wait because that is down.
+    pub(crate) fn wait_safely(&self) {
+        let Receipt { backlog, waiting, .. } = &*self.receipt;
+        let (service, ..) = waiting.message.calls();
+        let mut has_changed = false;
+        for rumor in backlog.waiting.borrow().values() {
+            if rumor.storage.get() == RumorStorage::AtRisk && rumor.message.calls().0 == service {
+                has_changed |= backlog.put_in_file(rumor);
+            }
+        }
+        if has_changed {
+            drop(backlog.saving.saved());
+        }
+    }
+
+    /// Prepares the next attempt at a message that was refused, or its end.
+    ///
+    /// # Errors
+    /// As in [`leave_if_stopping`](Self::leave_if_stopping).
+    pub(crate) async fn resume(&self, index: usize) -> Result<(), CallError> {
+        self.receipt.store_until_at_risk().await.inspect_err(|_| self.is_left.set(true))?;
+        self.receipt.waiting.refused.borrow_mut().remove(&index);
+        Ok(())
     }
 }
 
@@ -281,6 +380,8 @@ impl Drop for RunningMessage {
         let others_wait = waiting.rest() > 0 || service.turn.try_lock().is_err();
         service.intake.borrow_mut().ended(backlog.saving.clock.since(self.began), others_wait);
         service.freed.notify_waiters();
-        backlog.saving.performed(1);
+        if !self.is_left.get() {
+            backlog.end_risk(waiting, 1);
+        }
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! something changes             wakes the task, which collects all changes of the next 50 ms into one batch
-//! a message gets its turn       is marked as seen; the batch with the mark is written at once, and then the message is run
-//! the node is told to stop      the state is collected once more, and stays as it is then: what arrives later is not run
+//! a message gets its turn       is marked as begun; the batch with the mark is written at once, and then the message is run
+//! the node is told to stop      the state is collected once more, and the groups stay as they are then
 //! the node has ended its calls  begins no more messages; those that wait go into the file (`backlog.rs`)
 //! the node has finished         the last batch says that nothing is being run any more
 //! ```
@@ -56,7 +56,7 @@ const FINISH_TIMEOUT: Duration = DEFAULT_DEADLINE.saturating_add(Duration::from_
 /// How often it looks whether they are finished.
 const FINISH_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Collects the changes of the node's state. The flag says that the state is frozen, so that only shared values count.
+/// Collects the changes of the node's state. The flag says that the state is frozen, so that only shared values and gossip count.
 type Collect = Box<dyn Fn(&mut Recorder, bool)>;
 
 /// Saves the state of one node.
@@ -72,8 +72,6 @@ pub(crate) struct Saving {
     leave: RefCell<Option<Box<dyn Fn()>>>,
     /// Since when the node begins no more messages.
     closed: Cell<Option<Instant>>,
-    /// Whether the node has sent a rumor since then, which counts as being run until it is left to the next process.
-    has_late_rumor: Cell<bool>,
     /// How many messages the former process was running when it ended.
     skipped: u64,
     /// The number of the last request to write, and that of the last one that was fulfilled.
@@ -102,7 +100,6 @@ impl Saving {
             performing: Cell::new(0),
             leave: RefCell::default(),
             closed: Cell::new(None),
-            has_late_rumor: Cell::new(false),
             skipped,
             requested: Cell::new(0),
             written: watch::Sender::new(0),
@@ -163,8 +160,8 @@ impl Saving {
     }
 
     /// Collects a part of the state now, which the next batch would not find.
-    pub(crate) fn record(&self, collect: impl FnOnce(&mut Recorder)) {
-        collect(&mut self.recorder.borrow_mut());
+    pub(crate) fn record<T>(&self, collect: impl FnOnce(&mut Recorder) -> T) -> T {
+        collect(&mut self.recorder.borrow_mut())
     }
 
     /// Stores a service that is put permanently.
@@ -181,15 +178,11 @@ impl Saving {
     /// Counts messages of gossip as being run.
     pub(super) fn performs(&self, count: usize) {
         self.performing.set(self.performing.get() + count as u64);
-        self.has_late_rumor.set(self.is_closed());
     }
 
     /// Counts them no more.
     pub(super) fn performed(&self, count: usize) {
         self.performing.set(self.performing.get() - count as u64);
-        if count > 0 && self.performing.get() == 0 {
-            self.touch();
-        }
     }
 
     /// Returns the rumors that the former process has left.
@@ -203,7 +196,6 @@ impl Saving {
     }
 
     fn leave_rumors(&self) {
-        self.has_late_rumor.set(false);
         if let Some(leave) = self.leave.borrow().as_ref() {
             leave();
         }
@@ -219,8 +211,8 @@ impl Saving {
         self.closed.get().is_some()
     }
 
-    /// Collects the state for the last time, because the node stops. The groups then stay as they are, although members leave, and
-    /// messages that arrive later count as missed. Shared values are saved to the end, because calls under way still write them.
+    /// Collects the state for the last time, because the node stops. The groups then stay as they are, although members leave.
+    /// Shared values and the cursors of gossip are saved to the end, because work under way still changes them.
     pub(crate) fn freeze(&self) {
         if !self.is_frozen() {
             self.gather();
@@ -326,16 +318,14 @@ impl Saving {
         let has_time = || self.closed.get().is_some_and(|since| self.clock.since(since) < FINISH_TIMEOUT);
         while self.performing.get() > 0 && has_time() && Instant::now() < end {
             self.clock.sleep(FINISH_INTERVAL).await;
-            // a handler can still send a rumor, for which the node must not wait
-            if self.has_late_rumor.get() {
-                self.leave_rumors();
-            }
+            // the node must not wait for a message that its service has refused meanwhile
+            self.leave_rumors();
         }
         write().await;
         if self.performing.get() > 0 {
             log::warn!(
                 target: "chinwag::data",
-                "this node stops while its services have not finished {} messages of gossip; it does not perform them again",
+                "this node stops while its services have not finished {} messages of gossip; its next process reports them as a gap",
                 self.performing.get()
             );
         }

@@ -5,13 +5,9 @@
 use std::{collections::BTreeMap, fmt, io, pin::Pin, sync::Arc};
 
 use chinwag_protocol::{
-    durable::{
-        Change, Entries, LeftRumor, Memory, StoredCounts, StoredDepartures, read_counts, read_eras, read_first_life,
-        read_stays,
-    },
-    identity::{Gid, Nid},
+    durable::{Change, Entries, LeftRumor, Memory, StoredDepartures, read_eras, read_first_life},
+    identity::Gid,
     roster::StoredRoster,
-    rumor::StoredStay,
     values::{Dot, Saved},
 };
 
@@ -47,10 +43,6 @@ pub struct StoredHistory {
     pub first_life: Option<u64>,
     /// When the former process last wrote to it, in microseconds since 1970.
     pub written_at: Option<u64>,
-    /// The node's stay in each group, with times since 1970.
-    pub stays: BTreeMap<Gid, StoredStay<Nid>>,
-    /// How many messages the rumors had that it has seen.
-    pub counts: StoredCounts,
     /// When the eras of the shared values began.
     pub eras: BTreeMap<Gid, BTreeMap<Dot, u64>>,
     /// The members that have failed or left.
@@ -64,8 +56,6 @@ impl StoredHistory {
             rosters,
             first_life: read_first_life(entries),
             written_at: None,
-            stays: read_stays(entries),
-            counts: read_counts(entries),
             eras: read_eras(entries),
             departures: StoredDepartures::read(entries),
         }

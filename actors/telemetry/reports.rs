@@ -73,11 +73,11 @@ impl Reports {
     }
 
     /// Counts and logs rumors that this node can no longer get.
-    pub(crate) fn rumors_missed(&self, gid: &dyn fmt::Display, origin: &dyn fmt::Display, count: u64) {
+    pub(crate) fn rumors_missed(&self, gid: &dyn fmt::Display, origin: &dyn fmt::Display, service: &str, count: u64) {
         *self.failures.lock().entry((MessageKind::Rumor, "gap")).or_default() += count;
         log::warn!(
             target: "chinwag::messages", sid:% = origin;
-            "this node has missed {count} rumors of {origin} in {gid}, which no member retains any more"
+            "this node has missed {count} rumors of {origin} in {gid} for {service:?}"
         );
     }
 

@@ -14,8 +14,8 @@ use super::messages::{
     AddCallback, AddGroup, AddOffer, AddPart, Advance, Apply, Broadcast, Close, Configuration, ConfirmMembers, Cross,
     Deleted, Dispatch, DispatchPacked, Enter, Evaluate, Farewell, FinishSaving, Greet, GroupChanged, Inputs, Install,
     InterruptScripts, Keep, LatestLife, Meet, Members, NameAndChance, Observed, OwnGroups, Reconcile, RemoveGroup,
-    RemoveOffer, Returned, SaveChanges, ScriptsIdle, SendCall, SetFanout, ShareFacts, StampAgain, StampEdit,
-    StartService, StatedHashes, Stop, Subscribe, Unreachable,
+    RemoveOffer, SaveChanges, ScriptsIdle, SendCall, SetFanout, ShareFacts, StampAgain, StampEdit, StartService,
+    StatedHashes, Stop, Subscribe, Unreachable,
 };
 use crate::{
     request::{FromPeer, Request},
@@ -49,7 +49,7 @@ address! {
 }
 address! {
     /// The gossip of all groups.
-    GossipAddress: Request, FromPeer, Broadcast, Enter, StatedHashes, Returned, Deleted, SetFanout
+    GossipAddress: Request, FromPeer, Broadcast, Enter, StatedHashes, Deleted, SetFanout
 }
 address! {
     /// The membership: which nodes are alive.

@@ -254,8 +254,7 @@ pub(crate) struct Broadcast {
     pub started: Option<oneshot::Sender<()>>,
 }
 
-/// Makes this node enter a group, unless it has. Answered once it has entered, within
-/// [`rumor::GossipConfig::entry_time`](chinwag_protocol::rumor::GossipConfig::entry_time). A node that was removed only notes that.
+/// Makes gossip follow the tenure of this node in a group. Answered once a data directory has the stay, or its end.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub(crate) struct Enter {
@@ -271,11 +270,6 @@ pub(crate) struct StatedHashes {
     pub peer: Nid,
     pub hashes: Vec<(Gid, u64)>,
 }
-
-/// Members have taken this node for dead, so it may have missed rumors.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub(crate) struct Returned;
 
 /// A group has been deleted.
 #[derive(Debug, Message)]

@@ -6,6 +6,7 @@ pub(crate) mod closing;
 pub(crate) mod group_changes;
 pub(crate) mod keys;
 pub(crate) mod messages;
+pub(crate) mod node_clock;
 pub(crate) mod node_time;
 pub(crate) mod node_wiring;
 pub(crate) mod outboxes;

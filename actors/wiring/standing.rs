@@ -9,9 +9,9 @@ use std::{
     time::Duration,
 };
 
-use chinwag_protocol::{call::CallError, identity::Nid, lifecycle::Phase, sync::Mutex};
+use chinwag_protocol::{call::CallError, identity::Nid, sync::Mutex};
 
-use super::{group_changes::GroupChanges, stage::Stage};
+use super::group_changes::GroupChanges;
 use crate::runtime::owner::Owner;
 
 /// The most farewells that are kept for the calls under way. A guess: more than arrive during one call.
@@ -57,11 +57,6 @@ impl OwnStanding {
     /// Whether the node has joined through a seed or a member, or has no seeds, and has not left.
     pub(crate) fn has_joined(&self) -> bool {
         self.joined.load(Ordering::Acquire)
-    }
-
-    /// Whether the node starts, and has yet to reach its seeds.
-    pub(crate) fn is_joining(&self, stage: &Stage) -> bool {
-        !self.has_joined() && stage.phase() == Phase::Starting
     }
 
     /// Whether there are members that no member has heard from. An answer of such a member is news, and group calls give it

@@ -23,9 +23,9 @@ use chinwag_protocol::{
     swim::ClusterId,
     value::Object,
 };
-use futures_util::future::LocalBoxFuture;
+use futures_util::{FutureExt as _, future::LocalBoxFuture};
 use rand::RngExt as _;
-use tokio::{sync::watch, time::Instant};
+use tokio::sync::watch;
 use uuid::Uuid;
 
 use crate::{
@@ -38,13 +38,13 @@ use crate::{
     },
     request::ReplyFuture,
     runtime::{
-        clock::{Clock, TimeOfDay, Uptime, WallClock},
+        clock::{Clock, Uptime, WallClock},
         owner::{Published, PublishedToAll},
     },
     scripts::{MakeInterpreter, Scripts, Setup},
     settings::Settings,
     telemetry::meters::Meters,
-    wiring::{seeds::Seeds, standing::OwnStanding},
+    wiring::{node_clock::NodeClock, seeds::Seeds, standing::OwnStanding},
 };
 
 /// What is fixed at the start of a node, and what the owners of its state publish on its thread.
@@ -77,6 +77,7 @@ pub(crate) struct NodeState {
     pub paths: Arc<Paths<Nid>>,
     pub clock: Clock,
     pub wall_clock: WallClock,
+    pub hybrid_clock: Rc<NodeClock>,
     /// The time since 1970 at which `uptime` began. The life can be later, if a former process had a fast clock.
     pub started_at: Duration,
     pub uptime: Uptime,
@@ -103,10 +104,7 @@ impl NodeState {
         let returning = given.returning;
         let saving = given.saving;
         let standing = given.standing;
-        let wall_clock = match given.time_of_day {
-            Some(read) => WallClock::Given(read),
-            None => WallClock::Steady { shown: Duration::from_millis(incarnation), at: Instant::now(), clock },
-        };
+        let wall_clock = given.wall_clock;
         let start_micros = wall_clock.read().saturating_sub(given.uptime.read().as_micros() as u64);
         let time_of_start = start_micros / 1_000;
         let setup = Setup::new(me.clone(), settings.scripts.clone());
@@ -138,6 +136,7 @@ impl NodeState {
             facts: given.facts,
             clock,
             wall_clock,
+            hybrid_clock: given.hybrid_clock,
             started_at: Duration::from_micros(start_micros),
             uptime: given.uptime,
             chance: RefCell::new(Chance::from_seed(seed)),
@@ -225,8 +224,21 @@ impl NodeState {
         request: Outgoing,
         time_left: Duration,
     ) -> LocalBoxFuture<'static, peer::Reply> {
-        self.meters.count_request(request.request().method().name());
-        self.transport.ask(to, request, time_left)
+        let method = request.request().method();
+        self.meters.count_request(method.name());
+        if method.is_gossip() {
+            return self.transport.ask(to, request, time_left);
+        }
+        let clock = self.hybrid_clock.clone();
+        let peer = to.key();
+        let asked = self.now();
+        Box::pin(self.transport.ask(to, request, time_left).inspect(move |reply| {
+            if let Ok(answer) = reply
+                && let Some(reading) = answer.stated().and_then(|stated| stated.time)
+            {
+                clock.hear_answer(peer, asked, reading);
+            }
+        }))
     }
 
     /// Sends a gossip or membership request whose answer is not needed. Returns `None` if it has left as a notice.
@@ -252,7 +264,7 @@ impl NodeState {
 
     /// Returns the stamp with which this node marks itself out of its groups if it stops now.
     pub(crate) fn retirement(&self) -> Stamp {
-        self.rosters.borrow().retirement(self.time_of_day())
+        self.rosters.borrow().retirement(self.hybrid_clock.read().get())
     }
 
     /// Draws a unique name.
@@ -289,7 +301,8 @@ pub(crate) struct Given {
     pub about: fn() -> Object,
     pub load: Option<ReadLoad>,
     pub incarnation: u64,
-    pub time_of_day: Option<TimeOfDay>,
+    pub wall_clock: WallClock,
+    pub hybrid_clock: Rc<NodeClock>,
     pub uptime: Uptime,
     pub acquainted: Option<u64>,
     pub returning: Option<Returning>,

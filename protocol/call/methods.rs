@@ -19,14 +19,14 @@ use crate::value::Limits;
 /// The methods of `local.gossip` that gossip and membership use.
 pub const PROTOCOL_METHODS: [&str; 16] = [
     "changes",
+    "clock",
     "collect",
     "compare",
-    "enter",
     "facts",
+    "holds",
     "news",
     "offer",
     "ping",
-    "positions",
     "progress",
     "pull",
     "recv",

@@ -14,11 +14,8 @@
 //! | `service/GID/NAME` | the service, in the wire format |
 //! | `offered/NAME` | a service of the node itself that it offers, in the wire format |
 //! | `rights/KEY` | the rights of the caller that put the service with this key, unless it had all |
-//! | `gossip/GID` | the horizons of the seen set, if the node has entered the group |
-//! | `seen/GID/NID/LIFE` | watermark, birth of the youngest, horizon, and `FIRST-LAST@BORN` for each stretch |
-//! | `heard/GID/ID` | the birth of a rumor with an opaque id |
 //!
-//! Times are microseconds since 1970, or `-` for never. An entry with a key that is not in this table belongs to a later version
+//! The other files of this module describe their own entries. An entry with an unknown key belongs to a later version
 //! that this one can work with: it stays in the file.
 
 use std::{collections::BTreeMap, fmt::Display, str::FromStr};
@@ -26,7 +23,6 @@ use std::{collections::BTreeMap, fmt::Display, str::FromStr};
 use crate::{
     group::{Group, GroupConfig},
     identity::{Gid, Nid, NodeAddr},
-    rumor::{SeenChange, SeenLife, SeenStretch},
     swim::ClusterId,
     value::Value,
     wire::{self, EncodeError, Limits},
@@ -61,13 +57,6 @@ pub(super) enum StateEntry {
     Tag(String, Value),
     Service(Gid, String, Value),
     Offered(String, Value),
-    Entered { gid: Gid, numbered: i64, opaque: i64 },
-    Seen(Gid, SeenChange<Nid>),
-}
-
-/// Returns the beginning of the keys of what was seen in a group.
-pub(super) fn seen_in(gid: &Gid) -> [String; 2] {
-    [format!("seen/{gid}/"), format!("heard/{gid}/")]
 }
 
 pub(super) fn member_key(nid: &Nid) -> String {
@@ -98,17 +87,6 @@ pub(super) fn rights_key(service_key: &str) -> String {
     format!("rights/{service_key}")
 }
 
-pub(super) fn gossip_key(gid: &Gid) -> String {
-    format!("gossip/{gid}")
-}
-
-/// Reads `GID/NID/LIFE`.
-pub(super) fn read_stream(name: &str) -> Option<(Gid, (Nid, u64))> {
-    let mut parts = name.split('/');
-    let gid = Gid::new(parts.next()?).ok()?;
-    Some((gid, (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?)))
-}
-
 impl StateEntry {
     /// Returns the change that stores the entry, or that removes it.
     ///
@@ -130,26 +108,6 @@ impl StateEntry {
             StateEntry::Tag(name, value) => (tag_key(name), encoded(value)?),
             StateEntry::Service(gid, name, service) => (service_key(gid, name), encoded(service)?),
             StateEntry::Offered(name, service) => (offered_key(name), encoded(service)?),
-            StateEntry::Entered { gid, numbered, opaque } => {
-                (gossip_key(gid), joined([*numbered, *opaque].map(StoredTime).into_iter()))
-            }
-            StateEntry::Seen(gid, SeenChange::Life { origin, incarnation, seen }) => {
-                let key = format!("seen/{gid}/{origin}/{incarnation}");
-                match seen {
-                    Some(seen) => (key, life_to_text(seen)),
-                    None => return Ok(Change::Remove(key)),
-                }
-            }
-            StateEntry::Seen(gid, SeenChange::Opaque { id, born }) => {
-                let key = format!("heard/{gid}/{id}");
-                match born {
-                    Some(born) => (key, born.to_string()),
-                    None => return Ok(Change::Remove(key)),
-                }
-            }
-            StateEntry::Seen(gid, SeenChange::Horizons { numbered, opaque }) => {
-                return StateEntry::Entered { gid: gid.clone(), numbered: *numbered, opaque: *opaque }.change();
-            }
         };
         Ok(Change::Set(key, value))
     }
@@ -183,21 +141,7 @@ impl StateEntry {
                 StateEntry::Service(Gid::new(gid).ok()?, name.to_owned(), decoded()?)
             }
             "offered/" => StateEntry::Offered(rest.to_owned(), decoded()?),
-            "gossip/" => {
-                let (numbered, opaque) = value.split_once(' ')?;
-                let gid = Gid::new(rest).ok()?;
-                StateEntry::Entered { gid, numbered: time(numbered)?, opaque: time(opaque)? }
-            }
-            "seen/" => {
-                let (gid, (origin, incarnation)) = read_stream(rest)?;
-                StateEntry::Seen(gid, SeenChange::Life { origin, incarnation, seen: Some(life_of_text(value)?) })
-            }
-            "heard/" => {
-                let (gid, id) = rest.split_once('/')?;
-                let born = Some(value.parse().ok()?);
-                StateEntry::Seen(Gid::new(gid).ok()?, SeenChange::Opaque { id: id.into(), born })
-            }
-            _ => return Some(ReadEntry::OfLaterVersion),
+            _ => return Some(ReadEntry::Other),
         }))
     }
 }
@@ -206,20 +150,8 @@ impl StateEntry {
 #[allow(clippy::large_enum_variant, reason = "it is only returned, and never kept")]
 pub(super) enum ReadEntry {
     Known(StateEntry),
-    OfLaterVersion,
-}
-
-/// A time, of which the earliest means *never*.
-struct StoredTime(i64);
-
-impl Display for StoredTime {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        if self.0 == i64::MIN { f.write_str("-") } else { self.0.fmt(f) }
-    }
-}
-
-fn time(text: &str) -> Option<i64> {
-    if text == "-" { Some(i64::MIN) } else { text.parse().ok() }
+    /// Another file of this module reads it, or a later version.
+    Other,
 }
 
 fn joined<T: Display>(parts: impl Iterator<Item = T>) -> String {
@@ -230,29 +162,3 @@ fn numbers<T: FromStr>(text: &str) -> Option<Vec<T>> {
     text.split_ascii_whitespace().map(|part| part.parse().ok()).collect()
 }
 
-pub(super) fn life_to_text(SeenLife { watermark, stretches, youngest, horizon }: &SeenLife) -> String {
-    let begin = format!("{watermark} {youngest} {}", StoredTime(*horizon));
-    let stretches = stretches.iter().map(|SeenStretch { first, last, born }| format!("{first}-{last}@{born}"));
-    joined(std::iter::once(begin).chain(stretches))
-}
-
-pub(super) fn life_of_text(text: &str) -> Option<SeenLife> {
-    let mut parts = text.split_ascii_whitespace();
-    let watermark = parts.next()?.parse().ok()?;
-    let youngest = parts.next()?.parse().ok()?;
-    let horizon = time(parts.next()?)?;
-    let mut stretches: Vec<SeenStretch> = Vec::new();
-    let mut below: u64 = watermark;
-    for part in parts {
-        let (sequences, born) = part.split_once('@')?;
-        let (first, last) = sequences.split_once('-')?;
-        let stretch = SeenStretch { first: first.parse().ok()?, last: last.parse().ok()?, born: born.parse().ok()? };
-        // at least one sequence is missing before each stretch
-        if stretch.first <= below.checked_add(1)? || stretch.last < stretch.first {
-            return None;
-        }
-        below = stretch.last;
-        stretches.push(stretch);
-    }
-    Some(SeenLife { watermark, stretches, youngest, horizon })
-}

@@ -5,13 +5,14 @@ use std::{collections::BTreeMap, ops::RangeInclusive};
 use super::{
     entry::{self, Change, Entries, StateEntry},
     file::FileError,
+    gossip::{self, GossipMemory},
 };
 use crate::{
     call::Rights,
+    clock::HybridTime,
     group::{Group, GroupConfig},
     identity::{Gid, Nid, NodeAddr},
     roster::StoredRoster,
-    rumor::{Remembered, SeenChange},
     swim::ClusterId,
     value::Value,
 };
@@ -89,7 +90,7 @@ pub struct Memory {
     /// The services that were put permanently.
     pub services: Vec<Service>,
     /// What the node has seen of the gossip in each group.
-    pub gossip: BTreeMap<Gid, Remembered<Nid>>,
+    pub gossip: GossipMemory,
 }
 
 impl Memory {
@@ -111,11 +112,8 @@ impl Memory {
             }
         }
         memory.groups.sort_by_key(|(config, _)| !config.gid.is_all());
-        let life = memory.life;
-        memory.former_life = life;
-        for gossip in memory.gossip.values_mut() {
-            gossip.life = life;
-        }
+        memory.former_life = memory.life;
+        memory.gossip = GossipMemory::read(entries)?;
         Ok(memory)
     }
 
@@ -139,17 +137,7 @@ impl Memory {
             StateEntry::Offered(name, service) => {
                 self.services.push(Service { gid: Gid::local(), name, service, offered: true, rights: Rights::ALL });
             }
-            StateEntry::Entered { gid, numbered, opaque } => {
-                let gossip = self.gossip_in(gid);
-                gossip.entered = true;
-                gossip.seen.push(SeenChange::Horizons { numbered, opaque });
-            }
-            StateEntry::Seen(gid, seen) => self.gossip_in(gid).seen.push(seen),
         }
-    }
-
-    fn gossip_in(&mut self, gid: Gid) -> &mut Remembered<Nid> {
-        self.gossip.entry(gid).or_insert_with(|| Remembered { life: 0, entered: false, seen: Vec::new() })
     }
 
     /// Begins the next process of the node, at this time in milliseconds since 1970. Returns its life, which is later than every
@@ -159,6 +147,11 @@ impl Memory {
         let first = if self.node.is_some() { *self.former_lives().start() } else { life };
         let first = read_first_life(entries).map_or(first, |stored| stored.min(first));
         entries.insert(FIRST_LIFE.to_owned(), first.to_string());
+        if self.gossip.born.is_none() {
+            gossip::migrate(entries, HybridTime::new(first.min(now).saturating_mul(1_000)));
+            // the entries were valid before
+            self.gossip = GossipMemory::read(entries).unwrap_or_default();
+        }
         self.life = life.saturating_add(RESERVED_LIVES);
         for entry in [StateEntry::Node(me.bare()), StateEntry::Life(self.life), StateEntry::Performing(0)] {
             if let Ok(Change::Set(key, value)) = entry.change() {

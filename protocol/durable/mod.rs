@@ -14,14 +14,14 @@
 //! | the groups and their edits | a cluster whose nodes all restart has its groups again |
 //! | tags that were set, and services that were put permanently | |
 //! | the shared values of each group | they survive a restart of all members |
-//! | the gossip that it has run, and when its stay began, per group | it runs nothing twice, and then what it missed |
+//! | its stay in each group, and its cursor in each stream of rumors | it runs nothing twice, and then what it missed |
 //! | after a clean stop, the rumors that it has not begun, and its own that no other member may have | it runs and spreads them |
 //!
 //! # What holds
 //!
 //! - A crash at any byte leaves the old or the new state, because a batch counts as a whole or not at all (`file.rs`).
-//! - A message of gossip is stored as seen *before* it is run. So after a crash none is run twice, and those that
-//!   were being run are not run again; the file says how many they were.
+//! - A message of gossip is stored as begun *before* it is run. So after a crash none is run twice, and those that
+//!   were being run are a gap.
 //! - A life is reserved before it is used, with the next few, so that a later process begins after all of them.
 //! - Nothing is stored while nothing changes.
 //!
@@ -29,24 +29,22 @@
 //!
 //! Files and threads: the library has them. Rumors of other origins that the node holds for others: it asks its peers for them again.
 
-mod counts;
 mod departures;
 mod entry;
 mod file;
+mod gossip;
 mod memory;
 mod recorder;
 mod rumors;
-mod stays;
 #[cfg(test)]
 mod tests;
 mod values;
 
-pub use counts::{StoredCounts, read_counts};
 pub use departures::{GoneMember, StoredDepartures};
 pub use entry::{Change, Entries};
 pub use file::{Contents, FILE_VERSION, FileError, append, apply, create, read};
+pub use gossip::GossipMemory;
 pub use memory::{Memory, RESERVED_LIVES, Service, read_first_life, read_rosters};
 pub use recorder::Recorder;
 pub use rumors::{LeftRumor, Purpose, read_rumors};
-pub use stays::read_stays;
 pub use values::{read_eras, read_values};

@@ -7,25 +7,25 @@ use std::{
 };
 
 use super::{
-    counts,
     departures::{DepartureLog, StoredDepartures},
     entry::{self, Change, StateEntry},
+    gossip::GossipLog,
     memory::{Memory, RESERVED_LIVES, Service},
     rumors::{self, LeftRumor},
-    stays::StayLog,
     values,
 };
 use crate::{
     call::Rights,
+    clock::HybridTime,
     facts::NodeFacts,
     group::{Group, GroupConfig, Groups},
     identity::{Gid, Nid, NodeAddr},
     member_list::AddressBook,
     roster::Rosters,
-    rumor::{Content, Gossip, SeenChange, SeenChanges, StoredStay},
+    rumor::Ledger,
     swim::{ClusterId, Status, Swim},
-    time::{Micros, UnixMicros},
-    value::Value,
+    time::UnixMicros,
+    value::{Text, Value},
     values::Replica,
     wire::EncodeError,
 };
@@ -41,20 +41,10 @@ struct Stored {
     hash: Option<Nid>,
 }
 
-/// What is stored of the gossip in a group, beside what was seen.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct InGroup {
-    entered: bool,
-    numbered: i64,
-    opaque: i64,
-}
-
 /// Compares a node's state with what is stored, and collects the changes. It is told of each part of the state that may have
 /// changed, and costs little if that has not.
 #[derive(Debug)]
 pub struct Recorder {
-    /// When the node started, counted from 1970.
-    epoch: Micros,
     reserved: u64,
     cluster: Vec<ClusterId>,
     performing: u64,
@@ -68,8 +58,7 @@ pub struct Recorder {
     tags: BTreeMap<String, Value>,
     /// The keys of the permanent services.
     services: BTreeSet<String>,
-    gossip: BTreeMap<Gid, InGroup>,
-    stays: StayLog,
+    gossip: GossipLog,
     /// The beginnings of keys that go before anything in `pending` comes.
     cleared: BTreeSet<String>,
     /// The values that entries have to get, or `None` for those to remove.
@@ -77,22 +66,10 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// Creates the recorder of a node that starts `epoch` microseconds after 1970, and whose file holds this memory. The memory has
-    /// [begun](Memory::begin) the present process.
-    pub fn new(memory: &Memory, epoch: i64) -> Recorder {
-        let gossip = memory.gossip.iter().map(|(gid, remembered)| {
-            let mut state = InGroup { entered: remembered.entered, numbered: i64::MIN, opaque: i64::MIN };
-            for change in &remembered.seen {
-                if let SeenChange::Horizons { numbered, opaque } = change {
-                    state.numbered = *numbered;
-                    state.opaque = *opaque;
-                }
-            }
-            (gid.clone(), state)
-        });
+    /// Creates the recorder of a node whose file holds this memory. The memory has [begun](Memory::begin) the present process.
+    pub fn new(memory: &Memory) -> Recorder {
         let stored = |(config, _): &(GroupConfig, Group)| (config.gid.clone(), Stored::default());
         Recorder {
-            epoch: Micros::new(epoch),
             reserved: memory.life,
             cluster: memory.cluster.clone(),
             performing: 0,
@@ -103,17 +80,10 @@ impl Recorder {
             departures: DepartureLog::default(),
             tags: memory.tags.clone(),
             services: memory.services.iter().map(Service::key).collect(),
-            gossip: gossip.collect(),
-            stays: StayLog::default(),
+            gossip: GossipLog::of(&memory.gossip),
             cleared: BTreeSet::new(),
             pending: BTreeMap::new(),
         }
-    }
-
-    /// Returns the recorder of a file that has these [stays](super::read_stays).
-    #[must_use]
-    pub fn with_stays(self, stays: &BTreeMap<Gid, StoredStay<Nid>>) -> Recorder {
-        Recorder { stays: StayLog::of(stays), ..self }
     }
 
     /// Returns the recorder of a file that has these departures, and the rosters of these groups.
@@ -309,61 +279,24 @@ impl Recorder {
         }
     }
 
-    /// Records what a node has seen of the gossip in a group. The next process of a node that is no longer a member enters the group anew.
-    pub fn gossip<M: Content>(&mut self, gid: &Gid, machine: &mut Gossip<Nid, M>) {
-        if let Some(change) = self.stays.note_beginning(gid, machine.stay_began()) {
+    /// Records the birth of the node's state.
+    pub fn birth(&mut self, born: HybridTime) {
+        if let Some(change) = self.gossip.note_birth(born) {
             self.take_in(change);
         }
-        let before = self.gossip.get(gid).copied();
-        let mut state = before.unwrap_or(InGroup { entered: false, numbered: i64::MIN, opaque: i64::MIN });
-        let taken = machine.take_changes_with_prehistories(self.epoch);
-        self.prehistories(gid, &taken);
-        self.counts(gid, &taken.changes, machine);
-        for change in taken.changes {
-            match change {
-                SeenChange::Horizons { numbered, opaque } => (state.numbered, state.opaque) = (numbered, opaque),
-                change => drop(self.push(&StateEntry::Seen(gid.clone(), change))),
-            }
-        }
-        state.entered = machine.resumes_inside();
-        if before != Some(state) {
-            self.gossip.insert(gid.clone(), state);
-            if state.entered {
-                let InGroup { numbered, opaque, .. } = state;
-                self.push(&StateEntry::Entered { gid: gid.clone(), numbered, opaque });
-            } else if before.is_some_and(|before| before.entered) {
-                self.remove(entry::gossip_key(gid));
-            }
+    }
+
+    /// Records the names under which the node has offered actors.
+    pub fn offered_names(&mut self, names: BTreeSet<Text>) {
+        for change in self.gossip.note_offered(names) {
+            self.take_in(change);
         }
     }
 
-    /// Records the prehistories of the lives that have changed.
-    fn prehistories(&mut self, gid: &Gid, SeenChanges { changes, prehistories }: &SeenChanges<Nid>) {
-        for change in changes {
-            let SeenChange::Life { origin, incarnation, seen } = change else { continue };
-            let stream = (*origin, *incarnation);
-            let change = match prehistories.get(&stream).zip(seen.as_ref()) {
-                Some((prehistory, counted)) => Some(self.stays.note_prehistory(gid, prehistory, counted)),
-                None => self.stays.note_no_prehistory(gid, stream),
-            };
-            if let Some(change) = change {
-                self.take_in(change);
-            }
-        }
-    }
-
-    /// Records how many messages the lives that have changed have had up to their watermarks.
-    fn counts<M: Content>(&mut self, gid: &Gid, changes: &[SeenChange<Nid>], machine: &Gossip<Nid, M>) {
-        for change in changes {
-            let SeenChange::Life { origin, incarnation, seen } = change else { continue };
-            let stream = (*origin, *incarnation);
-            let Some(seen) = seen else {
-                self.take_in(counts::remove(gid, stream));
-                continue;
-            };
-            if let Some(count) = machine.count_up_to(stream, seen.watermark) {
-                self.take_in(counts::set(gid, stream, count));
-            }
+    /// Records the stamp of the node's stay in a group, and how its ledger has changed.
+    pub fn gossip(&mut self, gid: &Gid, stay: Option<HybridTime>, ledger: &mut Ledger<Nid>) {
+        for change in self.gossip.note_group(gid, stay, ledger) {
+            self.take_in(change);
         }
     }
 
@@ -387,19 +320,10 @@ impl Recorder {
         }
     }
 
-    /// Forgets the gossip of groups that the node no longer remembers.
-    pub fn forget_gossip(&mut self, remembers: impl Fn(&Gid) -> bool) {
-        let stored = self.gossip.keys().chain(self.stays.groups());
-        for gid in BTreeSet::from_iter(stored.filter(|gid| !remembers(gid)).cloned()) {
-            for change in self.stays.forget(&gid) {
-                self.take_in(change);
-            }
-            self.gossip.remove(&gid);
-            self.remove(entry::gossip_key(&gid));
-            for beginning in entry::seen_in(&gid) {
-                self.clear(beginning);
-            }
-            self.clear(counts::prefix(&gid));
+    /// Forgets the gossip of groups that the node no longer remembers. Their rumors had stamps below `forgotten`.
+    pub fn forget_gossip(&mut self, remembers: impl Fn(&Gid) -> bool, forgotten: HybridTime) {
+        for change in self.gossip.forget(remembers, forgotten) {
+            self.take_in(change);
         }
     }
 

@@ -14,6 +14,7 @@ use super::{
     file::FileError,
 };
 use crate::{
+    clock::HybridTime,
     identity::{Gid, Nid, NodeAddr},
     peer::{Message, Shared, read_whole, write_whole},
     rumor::Rumor,
@@ -100,5 +101,10 @@ fn read(number: &str, value: &str) -> Option<LeftRumor> {
     let whole = wire::decode(parts.next()?.as_bytes(), &limits).ok()?;
     let gid = Gid::new(whole.get("gid")?.as_str()?).ok()?;
     let number = number.parse().ok().filter(|number| *number <= crate::life::MOST)?;
-    Some(LeftRumor { number, gid, rumor: read_whole(&whole).ok()?, purpose })
+    let mut rumor = read_whole(&whole).ok()?;
+    if let (HybridTime::ZERO, Purpose::Spread { at }) = (rumor.stamp, purpose) {
+        // a file without streams has only the age
+        rumor.stamp = HybridTime::new(at).saturating_sub(rumor.age);
+    }
+    Some(LeftRumor { number, gid, rumor, purpose })
 }

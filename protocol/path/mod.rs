@@ -228,13 +228,6 @@ impl<P: PeerId> Paths<P> {
         }
     }
 
-    /// Returns whether what this node reads now may have waited in a socket during a long pause of its process. `next_timer` is when its
-    /// next timer is due: a process that continues can read its sockets before any timer has run.
-    pub fn follows_long_pause(&self, now: Duration, next_timer: Option<Duration>) -> bool {
-        let is_timer_overdue = next_timer.is_some_and(|due| now.saturating_sub(due) >= pause::LONG_PAUSE);
-        is_timer_overdue || self.table().pauses.follows_long_one(now)
-    }
-
     /// Returns for how long this process has stood still since some time, as far as its timers have shown that.
     pub fn paused_since(&self, time: Duration) -> Duration {
         self.table().pauses.since(time)

@@ -51,7 +51,7 @@ impl Patience {
     }
 
     /// Returns the time in which a peer at this distance can answer over a link that has to open first.
-    pub(crate) fn first_answer(&self) -> Duration {
+    pub fn first_answer(&self) -> Duration {
         self.opening() + self.distance
     }
 

@@ -130,22 +130,6 @@ fn a_pause_of_the_node_stalls_no_path_whichever_it_notices_first() {
 }
 
 #[test]
-fn a_long_pause_shows_before_its_timer_has_run_and_briefly_afterwards() {
-    let paths = ClockedPaths::at_distance(1).paths;
-    assert!(!paths.follows_long_pause(ms(0), None));
-    assert!(!paths.follows_long_pause(ms(12_000), Some(ms(10_000))));
-    paths.note_timer(ms(12_000), ms(2_000));
-    assert!(!paths.follows_long_pause(ms(12_000), Some(ms(13_000))));
-
-    assert!(paths.follows_long_pause(ms(30_000), Some(ms(13_000))));
-    paths.note_timer(ms(30_000), ms(17_000));
-    // a timer that was due later during the same pause
-    paths.note_timer(ms(30_000), ms(2_000));
-    assert!(paths.follows_long_pause(ms(30_500), Some(ms(31_000))));
-    assert!(!paths.follows_long_pause(ms(31_500), Some(ms(32_000))));
-}
-
-#[test]
 fn a_zone_is_cut_off_while_two_members_are_silent_and_none_answers() {
     let mut node = ClockedPaths::at_distance(1);
     (0..2).for_each(|_| node.time_out(1));

@@ -124,6 +124,11 @@ impl Message {
         head(self).is_some()
     }
 
+    /// Returns whether the message has writes of shared values. Members also get these by comparing their values.
+    pub fn is_write(&self) -> bool {
+        matches!(head(self), Some(("comm", "merge", _)))
+    }
+
     /// Returns whether the message is news of membership, and none of an application.
     pub fn is_news(&self) -> bool {
         self.remote.gid.is_local() && self.remote.service == "gossip" && !self.is_bundle()

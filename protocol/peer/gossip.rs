@@ -1,19 +1,18 @@
 //! The requests and answers of gossip: those of [`rumor`](crate::rumor) as objects.
 //!
 //! ```text
-//! recv({message, remote, mid, gid, chinwag: {hop, age, from, life, turn[, quiet][, calm][, replay][, former][, rights][, place][, pause][, replayed][, arc]}})
-//!                                         what the method answered; quiet: null at once
-//!                                         error: AlreadyReceived, Busy, Stale, or the method's own
-//! offer({ids, gid, from, life, turn[, arc]})   null, error: Stale
-//! pull({ids, gid, from, life, turn})      {rumors: [{message, remote, …}], more}
-//! compare({hash[, after], gid, from, life, turn})   true, or {after, held, hashes, next}
-//! enter({[after, ]gid, from, life, turn})           {entered, ids, more[, known]}
+//! recv({message, remote, mid, gid, chinwag: {hop, stamp, age, from, life, turn, time[, previous][, quiet][, calm][, replay][, rights][, arc]}})
+//!                                                          what the method answered; quiet: null at once
+//!                                                          error: AlreadyReceived, Busy, or the method's own
+//! offer({ids, gid, from, life, turn, time[, arc]})         null
+//! pull({ids, gid, from, life, turn, time})                 {rumors: [{message, remote, …}], more}
+//! compare({hash[, after][, buckets], gid, from, life, turn, time})   true, or {after, held, hashes, next, heads}
 //! ```
 //!
 //! A reference node accepts `recv` alone, and passes the object on with the keys that it does not know. An id is text:
-//! `NID/incarnation/sequence` (followed by `@GID` in a `mid`), or the text that a reference node chose. `from` is the
+//! `NID/token/sequence` (followed by `@GID` in a `mid`), or the text that a reference node chose. `from` is the
 //! sender's address, `HOST:PORT[/PREFIX]`, so that a sender that is not a member can be asked for more. `life` and `turn` are
-//! the sender's incarnation, which is a sign of life; a passive node omits them.
+//! the sender's incarnation, which is a sign of life; a passive node omits them. `time` is its [clock](crate::clock).
 //!
 //! A message and its `mid` are values of any kind. They bypass serde, which would write them as text.
 
@@ -25,7 +24,7 @@ use std::{
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
 use super::{
     digest::{digest, digest_of_bundle},
@@ -37,12 +36,10 @@ use super::{
 };
 use crate::{
     call::{CallError, ErrorKind, Remote, Rights},
+    clock::HybridTime,
     identity::{Gid, Nid, NodeAddr},
     life::MOST,
-    rumor::{
-        Answer, Content, Extent, GossipConfig, Handover, History, Id, MAX_OPAQUE_ID, Place, Request, Rumor, Size,
-        Urgency,
-    },
+    rumor::{Answer, Content, GossipConfig, Handover, Id, MAX_OPAQUE_ID, Request, Rumor, Size, Urgency, hexadecimal},
     value::{ConversionError, Object, Value},
     wire::{self, Limits},
 };
@@ -58,12 +55,6 @@ pub struct Message {
     pub mid: Option<Value>,
     /// The rights of the caller that sent the message. No member runs it with more.
     pub rights: Rights,
-    /// Where the rumor stands among those of its origin, or `None` if it needs no order.
-    pub(super) place: Option<Place>,
-    /// The whole milliseconds since the previous rumor of its origin, or 0 if they are not known.
-    pub(super) pause: u32,
-    /// The sequence of the last rumor with replay that its origin has started before it and still holds, or 0.
-    pub(super) replayed: u64,
     /// The letters of a [bundle](super::Bundle::into_message) that stays bytes. Their place among the arguments is then empty.
     pub(super) letters: Option<Bytes>,
     /// Computed once the message is [`Shared`].
@@ -72,22 +63,16 @@ pub struct Message {
 
 impl PartialEq for Message {
     fn eq(&self, other: &Message) -> bool {
-        let Message { arguments: _, letters: _, remote, mid, rights, place, pause, replayed, digest: _ } = self;
-        (self.all_arguments(), remote, mid, rights, place, pause, replayed)
-            == (
-                other.all_arguments(),
-                &other.remote,
-                &other.mid,
-                &other.rights,
-                &other.place,
-                &other.pause,
-                &other.replayed,
-            )
+        let Message { arguments: _, letters: _, remote, mid, rights, digest: _ } = self;
+        (self.all_arguments(), remote, mid, rights) == (other.all_arguments(), &other.remote, &other.mid, &other.rights)
     }
 }
 
 /// A message that is cheap to clone, because every request that carries it clones it.
 pub type Shared = Arc<Message>;
+
+/// The service of the stream that carries the writes of shared values. No real service has this name.
+pub const WRITES: &str = "";
 
 impl Content for Shared {
     fn digest(&self) -> Option<u64> {
@@ -97,18 +82,16 @@ impl Content for Shared {
         })
     }
 
-    fn predecessor(&self) -> Option<((u64, u64), Duration)> {
-        let Place { life, previous, .. } = self.place.filter(|place| place.previous > 0 && self.pause > 0)?;
-        Some(((life, previous), Duration::from_millis(self.pause.into())))
+    fn service(&self) -> &str {
+        if self.is_write() { WRITES } else { self.calls().0 }
     }
 
-    fn ordered_in(&self) -> Option<u64> {
-        self.place.map(|place| place.life)
+    fn messages(&self) -> u64 {
+        self.calls().2
     }
 
-    fn extent(&self) -> Option<Extent> {
-        let Place { life, previous, number } = self.place?;
-        Some(Extent { life, previous, number, messages: self.calls().2 })
+    fn is_news(&self) -> bool {
+        Message::is_news(self)
     }
 }
 
@@ -120,9 +103,6 @@ impl Message {
             remote,
             mid: None,
             rights: Rights::ALL,
-            place: None,
-            pause: 0,
-            replayed: 0,
             letters: None,
             digest: OnceLock::new(),
         }
@@ -141,52 +121,6 @@ impl Message {
     #[must_use]
     pub fn with_rights(self, rights: Rights) -> Message {
         Message { rights, ..self }
-    }
-
-    /// Returns the message at this place among those of its origin.
-    #[must_use]
-    pub fn at(self, place: Option<Place>) -> Message {
-        Message { place, ..self }
-    }
-
-    /// Returns the message, started so long after the previous one that its place names.
-    #[must_use]
-    pub fn after(self, pause: Duration) -> Message {
-        let has_previous = self.place.is_some_and(|place| place.previous > 0);
-        Message { pause: if has_previous { pause.as_millis().try_into().unwrap_or(u32::MAX) } else { 0 }, ..self }
-    }
-
-    /// Returns the message, which a newcomer runs after the rumor with replay that has this sequence.
-    #[must_use]
-    pub fn after_replayed(self, replayed: u64) -> Message {
-        Message { replayed, ..self }
-    }
-
-    /// Returns that sequence, or 0.
-    pub const fn replayed(&self) -> u64 {
-        self.replayed
-    }
-
-    /// Returns what a receiver assumes if a rumor with or without `replay` does not state that sequence: its stream is all alike.
-    /// State files rely on this, too.
-    fn usual_replayed(&self, replay: bool) -> u64 {
-        self.place.filter(|_| replay).map_or(0, |place| place.previous)
-    }
-
-    /// Returns that sequence as the wire has it.
-    pub(super) fn stated_replayed(&self, replay: bool) -> Option<u64> {
-        Some(self.replayed).filter(|replayed| *replayed != self.usual_replayed(replay))
-    }
-
-    /// Returns the message with that sequence as the wire had it.
-    pub(super) fn with_stated_replayed(self, stated: Option<u64>, replay: bool) -> Message {
-        let previous = self.place.map_or(0, |place| place.previous);
-        Message { replayed: stated.map_or(self.usual_replayed(replay), |stated| stated.min(previous)), ..self }
-    }
-
-    /// Returns where the rumor stands among those of its origin, if it has to be run in their order.
-    pub const fn place(&self) -> Option<Place> {
-        self.place
     }
 
     /// The size of the longest message, in bytes on the wire. A request and an answer that carry one message are no longer
@@ -308,8 +242,6 @@ struct Ours {
     age: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "fields::lenient")]
     from: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "former")]
-    former: Option<Former>,
     #[serde(skip_serializing_if = "is_false", deserialize_with = "fields::flag")]
     quiet: bool,
     #[serde(skip_serializing_if = "is_false", deserialize_with = "fields::flag")]
@@ -321,31 +253,12 @@ struct Ours {
     #[serde(skip_serializing_if = "Option::is_none")]
     rights: Option<u8>,
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "fields::lenient")]
-    place: Option<String>,
+    stamp: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "fields::lenient")]
-    pause: Option<u32>,
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "fields::lenient")]
-    replayed: Option<u64>,
+    previous: Option<String>,
 }
 
-/// The life and sequence under which a rumor was first started.
-struct Former(u64, u64);
-
-impl Serialize for Former {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(&format_args!("{}/{}", self.0, self.1))
-    }
-}
-
-fn former<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Former>, D::Error> {
-    fields::parsed(deserializer, "a former id, LIFE/SEQUENCE", |text| {
-        let (life, sequence) = text.split_once('/')?;
-        let number = |text: &str| text.parse().ok().filter(|number| *number <= MOST);
-        Some(Some(Former(number(life)?, number(sequence)?)))
-    })
-}
-
-/// The form of every request except `recv`. Each request has some of the first three fields.
+/// The form of every request except `recv`. Each request has some of the first four fields.
 #[derive(Serialize, Deserialize)]
 struct IdsForm<I> {
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -354,6 +267,8 @@ struct IdsForm<I> {
     hash: Option<Hex>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     after: Option<Id<Nid>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty", with = "hexadecimal")]
+    buckets: Vec<u64>,
     gid: Gid,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     from: Option<String>,
@@ -367,26 +282,31 @@ impl Gossip {
             Request::Offer(_) => Method::Offer,
             Request::Pull(_) => Method::Pull,
             Request::Compare { .. } => Method::Compare,
-            Request::Enter { .. } => Method::Enter,
         }
     }
 
-    /// Returns the form on the wire. A passive node states nothing.
+    /// Returns the form on the wire. A passive node states only its time.
     pub(super) fn to_object(&self, from: Option<&NodeAddr>, stated: &Stated, arc: Option<&Handover>) -> Object {
-        let mut stated = if stated.statement.is_passive() { Object::new() } else { object(stated) };
+        let mut stated = match (stated.statement.is_passive(), stated.time) {
+            (false, _) => object(stated),
+            (true, time) => time.map(|time| ("time", time.to_string())).into_iter().collect(),
+        };
         if let Some(arc) = arc {
             handover::add(&mut stated, arc);
         }
         let mut form =
-            IdsForm { ids: None, hash: None, after: None, gid: self.gid.clone(), from: from.map(NodeAddr::to_string) };
+            IdsForm { ids: None, hash: None, after: None, buckets: Vec::new(), gid: self.gid.clone(), from: from.map(NodeAddr::to_string) };
         match &self.request {
             Request::Push(rumor) => {
                 let ours = Ours { quiet: self.quiet, ..Ours::of_rumor(rumor, from) };
                 return push(&self.gid, rumor, &ours, stated);
             }
             Request::Offer(ids) | Request::Pull(ids) => form.ids = Some(&**ids),
-            Request::Compare { hash, after } => (form.hash, form.after) = (Some(Hex(*hash)), after.clone()),
-            Request::Enter { after } => form.after = after.clone(),
+            Request::Compare { hash, after, buckets } => {
+                form.hash = Some(Hex(*hash));
+                form.after = after.clone();
+                form.buckets = buckets.clone();
+            }
         }
         let mut object = object(&form);
         object.extend(stated);
@@ -402,7 +322,7 @@ impl Gossip {
             let gid = what.get("gid").and_then(Value::as_str).ok_or_else(|| bad("it has no gid"))?;
             let gid = Gid::new(gid)?;
             let ours = what.get("chinwag");
-            let stated = ours.map(stated_by).unwrap_or_default();
+            let stated = ours.map(stated::stated).unwrap_or_default().for_gossip();
             let ours = ours.map(part_of_object::<Ours>).transpose().map_err(read)?;
             let direct = ours.is_none();
             let ours = ours.unwrap_or_default();
@@ -411,22 +331,16 @@ impl Gossip {
             let request = Request::Push(rumor(argument, ours)?);
             return Ok((Gossip { gid, quiet, direct, request }, from, stated));
         }
-        let IdsForm::<Vec<Id<Nid>>> { ids, hash, after, gid, from } = part(argument).map_err(read)?;
+        let IdsForm::<Vec<Id<Nid>>> { ids, hash, after, buckets, gid, from } = part(argument).map_err(read)?;
         let from = from.ok_or_else(|| bad("it has no sender"))?.parse::<NodeAddr>()?;
         let ids = || ids.map(Arc::from).ok_or_else(|| bad("it has no ids"));
         let request = match method {
             Method::Offer => Request::Offer(ids()?),
             Method::Pull => Request::Pull(ids()?),
-            Method::Enter => Request::Enter { after },
-            _ => Request::Compare { hash: hash.ok_or_else(|| bad("it has no hash"))?.0, after },
+            _ => Request::Compare { hash: hash.ok_or_else(|| bad("it has no hash"))?.0, after, buckets },
         };
-        Ok((Gossip { gid, quiet: false, direct: false, request }, Some(from), stated_by(argument)))
+        Ok((Gossip { gid, quiet: false, direct: false, request }, Some(from), stated::stated(argument).for_gossip()))
     }
-}
-
-/// Reads what the sender of a message of gossip states of itself. A passive node states nothing, not even a cluster.
-fn stated_by(message: &Value) -> Stated {
-    Some(stated::stated(message)).filter(|stated| !stated.statement.is_passive()).unwrap_or_default()
 }
 
 fn bad(why: impl Into<String>) -> CallError {
@@ -439,15 +353,13 @@ impl Ours {
             hop: Some(rumor.hop.into()),
             age: Some(rumor.age.as_secs_f64() * 1_000.0),
             from: from.map(NodeAddr::to_string),
-            former: rumor.former.map(|(life, sequence)| Former(life, sequence)),
             quiet: false,
             calm: rumor.urgency.is_calm(),
             replay: rumor.replay,
             numbered: matches!(rumor.id, Id::Numbered { .. }),
             rights: (rumor.message.rights != Rights::ALL).then_some(rumor.message.rights.bits()),
-            place: rumor.message.place.map(|place| place.to_string()),
-            pause: Some(rumor.message.pause).filter(|pause| *pause > 0),
-            replayed: rumor.message.stated_replayed(rumor.replay),
+            stamp: Some(rumor.stamp.to_string()),
+            previous: rumor.previous.map(|previous| previous.to_string()),
         }
     }
 }
@@ -503,7 +415,7 @@ fn rumor(value: &Value, ours: Ours) -> Result<Rumor<Nid, Shared>, CallError> {
         let id = Id::numbered(text.split_once('@').map_or(text, |(id, _)| id));
         (
             id.ok_or_else(|| {
-                bad(format!("its mid is not the id of a rumor, NID/LIFE/NUMBER with numbers up to {MOST}"))
+                bad(format!("its mid is not the id of a rumor, NID/TOKEN/NUMBER with numbers up to {MOST}"))
             })?,
             None,
         )
@@ -516,17 +428,18 @@ fn rumor(value: &Value, ours: Ours) -> Result<Rumor<Nid, Shared>, CallError> {
         return Err(bad("its message is not an array of arguments"));
     }
     let rights = ours.rights.map_or(Rights::ALL, Rights::from_bits);
-    let place = ours.place.and_then(|place| place.parse().ok());
-    let message = Message { mid, rights, place, pause: ours.pause.unwrap_or(0), ..Message::new(arguments, remote) };
-    let message = message.with_stated_replayed(ours.replayed, ours.replay);
+    let stamp = ours.stamp.map(|stamp| stamp.parse()).transpose().map_err(|_| bad("its stamp is no time"))?;
+    let previous = ours.previous.map(|previous| previous.parse()).transpose().map_err(bad)?;
+    let message = Message { mid, rights, ..Message::new(arguments, remote) };
     let size = message.size_as_read()?;
     Ok(Rumor {
         id,
         hop: ours.hop.unwrap_or(1.0).clamp(1.0, f64::from(u32::MAX)) as u32,
+        stamp: stamp.unwrap_or(HybridTime::ZERO),
+        previous: previous.filter(|_| ours.numbered),
         age,
         urgency: if ours.calm { Urgency::Calm } else { Urgency::Normal },
         replay: ours.replay,
-        former: ours.former.map(|Former(life, sequence)| (life, sequence)),
         size,
         message: Arc::new(message),
     })
@@ -538,17 +451,12 @@ const REFERENCE_HAD: &str = "Message already received";
 /// Turns the answers that are errors on the wire into errors.
 ///
 /// # Errors
-/// For [`Answer::Had`], [`Answer::Stale`], [`Answer::Disbelieved`] and [`Answer::Busy`].
+/// For [`Answer::Had`], [`Answer::Disbelieved`] and [`Answer::Busy`].
 pub fn failed(answer: Answer<Nid, Shared>) -> Result<Answer<Nid, Shared>, CallError> {
     match answer {
         // reference nodes and nodes of this project both look for these words
         Answer::Had => Err(CallError::new(ErrorKind::AlreadyReceived, REFERENCE_HAD)),
-        Answer::Stale { incarnation } => {
-            let why = format!("this node knows life {incarnation} of the message's origin, which is later");
-            let cause = Value::Object([("life", incarnation as f64)].into_iter().collect());
-            Err(CallError::new(ErrorKind::Stale, why).caused_by(cause))
-        }
-        Answer::Disbelieved(why) => Err(bad(why.to_string())),
+        Answer::Disbelieved(stamp) => Err(bad(format!("no clock shows the stamp {stamp}"))),
         Answer::Busy => Err(CallError::new(ErrorKind::Busy, "this node has as much gossip under way as it takes")),
         answer => Ok(answer),
     }
@@ -560,13 +468,6 @@ pub fn answer_of_failure(method: Method, error: &CallError) -> Option<Answer<Nid
         // the handler of the rumor has run, whatever it returned
         (Method::Recv, kind) if error.performed() != kind.performed() && error.is_answer() => Some(Answer::Fresh),
         (_, ErrorKind::Busy) => Some(Answer::Busy),
-        (Method::Recv | Method::Offer, ErrorKind::Stale) => {
-            let life: fields::Whole = error.cause.get("life")?.clone().deserialize().ok()?;
-            Some(Answer::Stale { incarnation: life.0 })
-        }
-        // a peer that does not exist or does not know the group has no history
-        (Method::Enter, ErrorKind::Unreachable | ErrorKind::UnknownGroup) => Some(Answer::Seen(History::default())),
-        (Method::Enter, _) if error.lacks_method() => Some(Answer::Seen(History::default())),
         (Method::Recv, kind) => answer_of_failed_push(kind, &error.message),
         _ => None,
     }
@@ -611,9 +512,7 @@ fn answer_of_failed_push(kind: &ErrorKind, message: &str) -> Option<Answer<Nid, 
 /// Returns the form of an answer on the wire. The answer to a push is that of the call that its message made.
 pub(super) fn answer_to_value(gid: &Gid, me: &NodeAddr, answer: &Answer<Nid, Shared>) -> Value {
     match answer {
-        Answer::Noted | Answer::Fresh | Answer::Had | Answer::Busy => Value::Null,
-        Answer::Stale { .. } | Answer::Disbelieved(_) => Value::Null,
-        Answer::Seen(history) => written(history),
+        Answer::Noted | Answer::Fresh | Answer::Had | Answer::Busy | Answer::Disbelieved(_) => Value::Null,
         Answer::Same => Value::from(true),
         Answer::Rumors { rumors, more } => {
             let rumors: Vec<Value> = rumors.iter().map(|rumor| write_whole(gid, me, rumor)).collect();
@@ -637,7 +536,6 @@ pub(crate) fn read_whole(message: &Value) -> Result<Rumor<Nid, Shared>, CallErro
 /// Reads the answer to a request other than a push.
 pub(super) fn read_answer(method: Method, value: Value) -> Result<Answer<Nid, Shared>, CallError> {
     Ok(match method {
-        Method::Enter => Answer::Seen(value.deserialize()?),
         Method::Pull => {
             let rumors = value.get("rumors").and_then(Value::as_array).ok_or_else(|| bad("it has no rumors"))?;
             let rumors = rumors.iter().flatten().map(read_whole).collect::<Result<_, CallError>>()?;

@@ -12,8 +12,6 @@ pub enum Method {
     Pull,
     /// A comparison of gossip.
     Compare,
-    /// A newcomer's request for the history of a group.
-    Enter,
     /// A [`Ping`](super::Ping).
     Ping,
     /// A [`Relay`](super::Relay).
@@ -25,12 +23,11 @@ pub enum Method {
 }
 
 impl Method {
-    const ALL: [Method; 9] = [
+    const ALL: [Method; 8] = [
         Method::Recv,
         Method::Offer,
         Method::Pull,
         Method::Compare,
-        Method::Enter,
         Method::Ping,
         Method::Relay,
         Method::Sync,
@@ -44,7 +41,6 @@ impl Method {
             Method::Offer => "offer",
             Method::Pull => "pull",
             Method::Compare => "compare",
-            Method::Enter => "enter",
             Method::Ping => "ping",
             Method::Relay => "relay",
             Method::Sync => "sync",
@@ -59,6 +55,6 @@ impl Method {
 
     /// Returns whether gossip answers the method, and not membership.
     pub const fn is_gossip(self) -> bool {
-        matches!(self, Method::Recv | Method::Offer | Method::Pull | Method::Compare | Method::Enter)
+        matches!(self, Method::Recv | Method::Offer | Method::Pull | Method::Compare)
     }
 }

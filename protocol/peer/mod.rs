@@ -39,7 +39,7 @@ mod tests;
 pub use bundle::Bundle;
 pub use facts::{changes_to_value, read_changes};
 pub use fields::MAX_HEARD;
-pub use gossip::{Gossip, Message, Shared, answer_of_failure, failed};
+pub use gossip::{Gossip, Message, Shared, WRITES, answer_of_failure, failed};
 pub(crate) use gossip::{read_whole, write_whole};
 pub use handover::read_handover;
 pub use membership::{Compared, Declared, Entry, MAX_LISTED_GROUPS, Ping, Pong, Relay, Relayed, Sync, read_news};

@@ -3,7 +3,6 @@
 use std::{
     fmt,
     sync::{Arc, OnceLock},
-    time::Duration,
 };
 
 use super::{
@@ -76,6 +75,17 @@ impl Answer {
     /// Returns the answer of a node that has taken an [arc](Handover).
     pub fn receipt() -> Answer {
         Answer::Performed(handover::receipt())
+    }
+
+    /// Returns what the node that answers states of itself. Only the answers of membership have that.
+    pub const fn stated(&self) -> Option<&Stated> {
+        match self {
+            Answer::Pong(Pong { stated, .. })
+            | Answer::Relayed(Relayed { stated, .. })
+            | Answer::Compared(membership::Compared { stated, .. })
+            | Answer::Facts(stated, _) => Some(stated),
+            Answer::Gossip(_) | Answer::Performed(_) => None,
+        }
     }
 
     /// Returns whether this is that answer.
@@ -224,28 +234,6 @@ impl Outgoing {
         &self.0.request
     }
 
-    /// Returns whether the request pushes a rumor, whose age is part of it.
-    pub fn is_push(&self) -> bool {
-        self.0.request.method() == Method::Recv
-    }
-
-    /// Returns the request as it is written after it has waited so long for a connection. Without that time, its rumor would look new to a
-    /// process that has started meanwhile. The sender's clock goes on, too, or the receiver would add the time again.
-    #[must_use]
-    pub fn after(&self, waited: Duration) -> Outgoing {
-        // receivers allow for a millisecond
-        if !self.is_push() || waited < Duration::from_millis(1) {
-            return self.clone();
-        }
-        let mut request = self.0.request.clone();
-        if let Body::Gossip(Gossip { request: rumor::Request::Push(rumor), .. }) = &mut request.body {
-            rumor.age = rumor.age.saturating_add(waited);
-        }
-        let milliseconds = u64::try_from(waited.as_micros().div_ceil(1_000)).unwrap_or(u64::MAX);
-        request.stated.statement.clock = request.stated.statement.clock.map(|clock| clock.saturating_add(milliseconds));
-        Outgoing::new(request, self.0.arc.clone())
-    }
-
     /// Returns the call that carries the request.
     pub fn call(&self) -> Call {
         Call::clone(self.0.call.get_or_init(|| Box::new(self.0.request.to_call(self.handover()))))
@@ -316,7 +304,7 @@ impl Method {
                 let compared = facts::read_compared(&value).map_err(refused)?;
                 Ok(Answer::Facts(stated(&value), compared))
             }
-            Method::Offer | Method::Pull | Method::Compare | Method::Enter => {
+            Method::Offer | Method::Pull | Method::Compare => {
                 let answer = gossip::read_answer(self, answer.into_value()).map_err(|why| nonsense(&why))?;
                 Ok(Answer::Gossip(answer))
             }

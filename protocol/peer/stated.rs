@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::fields::{self, Hex, Whole};
 use super::parts::{object, part};
+use crate::clock::ClockReading;
 use crate::swim::{ClusterId, FORMER_IDS, Incarnation, Statement};
 use crate::value::{Text, Value};
 
@@ -20,6 +21,8 @@ pub struct Stated {
     pub facts: Option<u64>,
     /// How many calls the node has under way, or `None` if it does not say.
     pub calls: Option<u32>,
+    /// What the node's hybrid clock shows, or `None` if it does not say.
+    pub time: Option<ClockReading>,
 }
 
 /// The form of a statement on the wire.
@@ -44,6 +47,8 @@ struct StatedForm {
     calls: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "fields::lenient")]
     clock: Option<Whole>,
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "fields::lenient")]
+    time: Option<String>,
 }
 
 /// Ignores malformed ids and those past [`FORMER_IDS`].
@@ -56,7 +61,7 @@ fn former_ids<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<H
 }
 
 impl From<Stated> for StatedForm {
-    fn from(Stated { statement, name, facts, calls }: Stated) -> StatedForm {
+    fn from(Stated { statement, name, facts, calls, time }: Stated) -> StatedForm {
         let Statement { incarnation, cluster, formerly, view, clock } = statement;
         StatedForm {
             life: Some(Whole(incarnation.life)),
@@ -68,6 +73,7 @@ impl From<Stated> for StatedForm {
             facts: facts.map(Hex),
             calls,
             clock: clock.map(Whole),
+            time: time.map(|time| time.to_string()),
         }
     }
 }
@@ -75,8 +81,9 @@ impl From<Stated> for StatedForm {
 impl From<StatedForm> for Stated {
     fn from(form: StatedForm) -> Stated {
         let name = form.name.unwrap_or_default().into();
+        let time = form.time.and_then(|time| time.parse().ok());
         let (Some(life), Some(turn)) = (form.life, form.turn) else {
-            return Stated { name, ..Stated::default() };
+            return Stated { name, time, ..Stated::default() };
         };
         let id = |id: Hex| ClusterId::new(id.0);
         let mut statement = Statement {
@@ -88,7 +95,15 @@ impl From<StatedForm> for Stated {
         for (place, former) in statement.formerly.iter_mut().zip(form.formerly.into_iter().filter_map(id)) {
             *place = Some(former);
         }
-        Stated { statement, name, facts: form.facts.map(|facts| facts.0), calls: form.calls }
+        Stated { statement, name, facts: form.facts.map(|facts| facts.0), calls: form.calls, time }
+    }
+}
+
+impl Stated {
+    /// Returns what a request of gossip carries. A passive node states only its time, not even a cluster.
+    #[must_use]
+    pub fn for_gossip(self) -> Stated {
+        if self.statement.is_passive() { Stated { time: self.time, ..Stated::default() } } else { self }
     }
 }
 

@@ -15,6 +15,7 @@ use super::{
 use crate::{
     bounds::Bounds,
     call::CallError,
+    clock::HybridTime,
     group::{Group, Groups, Seat},
     identity::{Gid, Nid, NodeAddr},
     peer::{Declared, known::Known},
@@ -57,10 +58,10 @@ pub struct Rosters {
     pub(super) clock: UnixMicros,
     /// The time since the node started.
     pub(super) now: Duration,
-    /// Whether the node starts, and has yet to learn the members that hold what came before it.
-    pub(super) is_joining: bool,
-    /// When this node was last brought into `all`, after being alone or removed. Zero for every other node.
-    pub(super) introduced: Duration,
+    /// The time of its hybrid clock.
+    pub(super) hybrid_time: HybridTime,
+    /// It begins anew when this node is brought into `all`, after being alone or removed.
+    pub(super) tenure_in_all: Tenure,
     /// Whether a shared edit has removed this node from `all`.
     pub(super) is_removed_from_all: bool,
     /// The time of the last stamp that this node has made.
@@ -131,8 +132,13 @@ impl Rosters {
             roster.private = Layer::of_base(Base::of(Stamp::GIVEN, entry.config.clone(), entry.members.clone()));
             roster.shown = Some(Stamp::GIVEN);
             roster.follows = false;
-            let is_own_view = true;
-            roster.tenure = Tenure::Removed.with_view(Duration::ZERO, entry.members.contains(&me), is_own_view);
+            let since = Duration::ZERO;
+            let given = Some(Stamp::GIVEN.hybrid_time());
+            roster.tenure = if entry.members.contains(&me) {
+                Tenure::Listed { since, edit: given }
+            } else {
+                Tenure::Unlisted { since, own_put: given }
+            };
             rosters.insert(gid.clone(), roster);
         }
         Rosters {
@@ -153,8 +159,8 @@ impl Rosters {
             horizon: UnixMicros::ZERO,
             clock: UnixMicros::ZERO,
             now: Duration::ZERO,
-            is_joining: false,
-            introduced: Duration::ZERO,
+            hybrid_time: HybridTime::ZERO,
+            tenure_in_all: Tenure::Listed { since: Duration::ZERO, edit: Some(HybridTime::ZERO) },
             is_removed_from_all: false,
             last_stamp_time: UnixMicros::ZERO,
             last_deleted: None,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{identity::Nid, life, peer_id::PeerId as _, time::UnixMicros};
+use crate::{clock::HybridTime, identity::Nid, life, peer_id::PeerId as _, time::UnixMicros};
 
 /// The author of a [remembered](Stamp::remembered) mark. The hashes of nodes are odd.
 const REMEMBERED_AUTHOR: u64 = 2;
@@ -56,6 +56,10 @@ impl Stamp {
     /// Returns whether the stamp says where an edit stands among the others. A remembered one follows those that its author knew.
     pub(super) const fn is_dated(self) -> bool {
         self.time.get() > 2 * Stamp::UNDATED.time.get() || self.is_remembered()
+    }
+
+    pub(super) const fn hybrid_time(self) -> HybridTime {
+        HybridTime::new(self.time.get())
     }
 
     /// Returns a stamp that is just later.

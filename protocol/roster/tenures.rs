@@ -2,34 +2,46 @@
 
 use std::time::Duration;
 
-use super::machine::Rosters;
-use crate::{group::Groups, identity::Gid, tenure::Tenure};
+use super::{layers::Roster, machine::Rosters};
+use crate::{clock::HybridTime, group::Groups, identity::{Gid, Nid}, tenure::Tenure};
 
 impl Rosters {
-    /// Notes the time since the node started. Call this before each input.
-    pub const fn set_time(&mut self, now: Duration) {
+    /// Notes the time since the node started, and that of its hybrid clock. Call this before each input.
+    pub const fn set_time(&mut self, now: Duration, stamp: HybridTime) {
         self.now = now;
-    }
-
-    /// Notes whether the node starts, and has yet to learn the members that hold what came before it. Call this before each input.
-    pub const fn set_joining(&mut self, is_joining: bool) {
-        self.is_joining = is_joining;
+        self.hybrid_time = stamp;
     }
 
     /// Returns what the views of a group have said of this node.
     pub fn tenure(&self, gid: &Gid) -> Tenure {
         if gid.is_all() {
             // a node that was removed from `all` still needs the news of membership
-            return Tenure::listed_at(self.introduced);
+            return self.tenure_in_all;
         }
         self.rosters.get(gid).map_or(Tenure::Removed, |roster| roster.tenure)
+    }
+
+    /// Returns the stamp of the last edit of a group that this node has heard of.
+    pub fn last_edit(&self, gid: &Gid) -> HybridTime {
+        self.rosters.get(gid).map_or(HybridTime::ZERO, |roster| roster.latest(None).hybrid_time())
+    }
+
+    /// Returns the stamp of the last private edit that has listed nodes in a group.
+    pub fn last_private_listing(&self, gid: &Gid) -> HybridTime {
+        let Some(Roster { private, .. }) = self.rosters.get(gid).map(Box::as_ref) else { return HybridTime::ZERO };
+        let adds = private.marks.values().filter(|mark| mark.seat.is_some()).map(|mark| mark.stamp);
+        adds.chain(private.base_stamp()).max().unwrap_or_default().hybrid_time()
+    }
+
+    fn enter_all(&mut self) {
+        self.tenure_in_all = Tenure::Listed { since: self.now, edit: Some(self.hybrid_time) };
     }
 
     /// Notes that an operator brings this node together with others. If it has always been alone, it is a newcomer in their `all`.
     pub fn note_introduction(&mut self, groups: &Groups) {
         let is_alone = groups.entry(&Gid::all()).is_ok_and(|all| all.members.len() <= 1);
         if self.is_watching && is_alone && self.absent.is_empty() && self.expelled.is_empty() {
-            self.introduced = self.now;
+            self.enter_all();
         }
     }
 
@@ -59,11 +71,11 @@ impl Rosters {
     }
 
     /// Ends the tenure of a former process that a shared edit has removed. This process has declared the group, so no view shows that
-    /// removal. A node that knows its members keeps its tenure: its next sponsor would hide rumors that it is owed since its start.
+    /// removal.
     pub(super) fn end_former_tenure(&mut self, gid: &Gid) {
-        let Some(roster) = self.rosters.get_mut(gid).filter(|_| self.is_joining && !gid.is_all()) else { return };
+        let Some(roster) = self.rosters.get_mut(gid).filter(|_| !gid.is_all()) else { return };
         if roster.follows && roster.lists(&self.me, &self.declarations) {
-            roster.tenure = Tenure::listed_at(self.now);
+            roster.tenure = Tenure::Listed { since: self.now, edit: roster.listing(&self.me) };
             self.services.entered.insert(gid.clone());
         }
     }
@@ -78,10 +90,13 @@ impl Rosters {
         let is_removed = !groups.has(gid) || self.has_left_gossip(gid) || has_lost_seat;
         let Some(roster) = self.rosters.get_mut(gid) else { return };
         roster.has_lost_seat = has_lost_seat;
-        // the members of a shared put come to list this node only by a further edit, whatever it has put for itself
-        let is_own_view = roster.private.base.is_some() && roster.shared().put().is_none();
-        let tenure =
-            if is_removed { Tenure::Removed } else { roster.tenure.with_view(self.now, is_listed, is_own_view) };
+        let since = roster.tenure.since().unwrap_or(self.now);
+        let tenure = match roster.tenure {
+            _ if is_removed => Tenure::Removed,
+            listed @ Tenure::Listed { .. } => listed,
+            _ if is_listed => Tenure::Listed { since, edit: roster.listing(&self.me) },
+            _ => Tenure::Unlisted { since, own_put: roster.own_put() },
+        };
         if std::mem::replace(&mut roster.tenure, tenure) != tenure && is_removed && groups.has(gid) {
             self.services.entered.insert(gid.clone());
         }
@@ -91,8 +106,23 @@ impl Rosters {
     fn update_tenure_in_all(&mut self, all: &Gid) {
         let is_removed = self.has_removed(all, &self.me);
         if std::mem::replace(&mut self.is_removed_from_all, is_removed) && !is_removed {
-            self.introduced = self.now;
+            self.enter_all();
             self.services.entered.insert(all.clone());
         }
+    }
+}
+
+impl Roster {
+    /// Returns the stamp of the edit that lists a node, or `None` if only its declaration does.
+    fn listing(&self, nid: &Nid) -> Option<HybridTime> {
+        self.assigned_seat(nid)?;
+        let stamp = self.mark(nid).map(|mark| mark.stamp).max(self.base().map(|base| base.stamp))?;
+        Some(stamp.hybrid_time())
+    }
+
+    /// Returns the stamp of a put that this node has made for itself. The members of a shared put come to list this node only by a
+    /// further edit, whatever it has put.
+    fn own_put(&self) -> Option<HybridTime> {
+        self.private.base_stamp().filter(|_| self.shared().put().is_none()).map(|stamp| stamp.hybrid_time())
     }
 }

@@ -1,11 +1,11 @@
 //! The stages by which a node accepts a rumor, whether it was pushed or pulled.
 //!
 //! ```text
-//! check_origin -> check_novelty -> check_room -> judge -> deliver -> pass_on
-//! can it exist?   is it new?       can it wait?  owed?    run        hold, and spread
+//! check_standing -> check_novelty -> check_room -> queue -> pass_on
+//! in a stay?        is it new?       can it wait?  to run   hold, and spread
 //! ```
 //!
-//! Each of the first four stages can end it with an answer.
+//! Each of the first three stages can end it with an answer.
 
 use std::{
     ops::ControlFlow::{self, Break, Continue},
@@ -13,26 +13,19 @@ use std::{
 };
 
 use super::{
-    Output,
-    doubts::MarkedFor,
+    delivering::Receiver,
     gossip::Gossip,
-    history::{
-        seen::MarkOutcome,
-        stay::StayClaim,
-        store::{HeldRumor, RumorSource},
-    },
-    message::{Answer, Content, Id, Rumor, stable_hash},
+    message::{Answer, Content, Id, Rumor},
     push::{
         arcs::Handover,
         traffic::{QueueKind, QueuedRumor},
     },
     repair::{arriving::LONG_PUSH, wants::Expected},
+    store::{HeldRumor, RumorSource},
+    streams::{Delivery, Position, Verdict},
     turn::Turn,
 };
-use crate::{
-    peer_id::PeerId,
-    time::{Micros, micros},
-};
+use crate::{clock::HybridTime, peer_id::PeerId, time::micros};
 
 /// The length of the longest opaque id that is accepted, in bytes. Ids are kept for a long time, and real ones have 64
 /// bytes.
@@ -42,14 +35,6 @@ pub const MAX_OPAQUE_ID: usize = 256;
 /// spread, and missed this node or could not reach it: comparison brings it to the few other such nodes without further
 /// requests, and after a partition to many within a few ticks. Among other arcs, it may only be late.
 const FRESH_TICKS: u32 = 5;
-
-/// A rumor that has just been marked as seen.
-struct Judged {
-    born: Micros,
-    claim: StayClaim,
-    /// Whether this node runs it.
-    runs: bool,
-}
 
 /// How a rumor has come.
 struct Route<P> {
@@ -66,192 +51,164 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         &mut self,
         turn: &mut Turn<'_, P, M>,
         from: Option<P>,
-        rumor: Rumor<P, M>,
+        mut rumor: Rumor<P, M>,
         is_covered: bool,
     ) -> Answer<P, M> {
-        let judged = match self.admit(turn, &rumor) {
-            Continue(judged) => judged,
-            Break(answer) => return answer,
-        };
+        if rumor.stamp == HybridTime::ZERO {
+            // a reference node stamps nothing, so the first node that its rumor reaches does
+            rumor.stamp = turn.view.clock(turn.now);
+        }
+        if let Break(answer) = self.admit(turn, &rumor) {
+            return answer;
+        }
         let expected = self.arrived(&rumor.id, turn.out);
         let is_covered = is_covered || expected.arcs.iter().any(|arc| self.covers(turn, arc));
-        self.deliver(turn, &rumor, &judged);
-        self.pass_on(turn, rumor, &judged, Route { from, is_covered, expected });
+        self.queue(turn, &rumor);
+        self.pass_on(turn, rumor, Route { from, is_covered, expected });
         Answer::Fresh
     }
 
-    fn admit(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>, Judged> {
-        self.check_origin(turn, rumor)?;
+    fn admit(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>> {
+        self.close_if_forged(&rumor.id);
+        self.check_standing(turn, rumor)?;
         self.check_novelty(turn, rumor)?;
-        self.check_room(turn, rumor)?;
-        self.judge(turn, rumor)
+        self.check_room(turn, rumor)
     }
 
-    /// Refuses a rumor that its origin cannot have started, or whose life is superseded.
-    fn check_origin(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>> {
-        let Id::Numbered { origin, incarnation, sequence } = rumor.id else { return Continue(()) };
-        let former = rumor.id.formerly(rumor.former);
-        let mut ids = [Some(&rumor.id), former.as_ref()].into_iter().flatten();
-        if let Some(why) = ids.find_map(|id| self.disbelieves(turn.view, id)) {
-            return Break(Answer::Disbelieved(why));
+    /// Refuses a rumor that this node has no stay for, or that no clock can have stamped.
+    fn check_standing(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>> {
+        if !turn.view.believes(rumor.stamp) {
+            return Break(Answer::Disbelieved(rumor.stamp));
         }
-        if origin == self.me {
-            self.note_own(turn, incarnation, sequence);
-            if let Some((former_life, former_sequence)) = rumor.former {
-                self.note_own(turn, former_life, former_sequence);
-            }
-        } else if let Some(stated) = turn.view.life(origin)
-            && !self.seen.has_room_after(origin, stated, incarnation, &self.config)
-        {
-            return Break(Answer::Busy);
+        if self.stay.awaits_birth() {
+            // if this node is owed the rumor, a comparison brings it
+            return if rumor.message.is_news() { Continue(()) } else { Break(Answer::Busy) };
         }
-        match self.superseding(&rumor.id) {
-            Some(incarnation) => Break(Answer::Stale { incarnation }),
-            None => Continue(()),
+        if !self.is_in_group() {
+            self.arrived(&rumor.id, turn.out);
+            return Break(Answer::Had);
         }
+        Continue(())
     }
 
     /// Answers for a rumor that this node has had, or has no use for.
     fn check_novelty(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>> {
         let id = &rumor.id;
-        if !self.is_in_group() || rumor.age > self.config.age_limit(rumor.urgency) {
-            self.arrived(id, turn.out);
-        } else if self.lacks_again(id) {
-            self.regain(turn, rumor);
-        } else if !self.has_seen(id) {
+        let has_expired = rumor.age > self.config.age_limit(rumor.urgency);
+        // only a cursor remembers a rumor for longer than it is retained
+        if self.is_new(id) && (rumor.previous.is_some() || !has_expired) {
             return Continue(());
         }
-        // The rumor goes no further. If another message is held under its id, one of the two is forged. An opaque id has no origin
-        // to ask, so its messages are not hashed.
-        if id.origin().is_some()
+        self.arrived(id, turn.out);
+        if self.lacks(id) {
+            if self.is_worth_holding(rumor) {
+                let born = micros(turn.now) - micros(rumor.age);
+                self.hold(id, HeldRumor::new(rumor.clone(), born, RumorSource::Regained));
+            } else {
+                self.ledger.note_release(id);
+            }
+        } else if id.origin().is_some()
             && let Some(held) = self.store.get(id)
             && held.message.digest() != rumor.message.digest()
         {
+            // One of the two messages is forged. An opaque id has no origin to ask, so its messages are not hashed.
             self.doubt_held(turn, id);
         }
         Break(Answer::Had)
     }
 
+    fn is_worth_holding(&self, rumor: &Rumor<P, M>) -> bool {
+        rumor.age <= self.config.age_limit(rumor.urgency) && self.config.hop_limit.is_none_or(|limit| rumor.hop < limit)
+    }
+
     /// Refuses a rumor for now. A comparison brings it later.
     fn check_room(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>> {
-        let is_too_long = matches!(&rumor.id, Id::Opaque(text) if text.len() > MAX_OPAQUE_ID);
-        let can_wait = rumor.is_ordered() && turn.view.can_hold_back();
-        if is_too_long || !self.has_room(rumor.size) || (!can_wait && turn.view.is_over_share(&rumor.id)) {
+        let id = &rumor.id;
+        let is_too_long = matches!(id, Id::Opaque(text) if text.len() > MAX_OPAQUE_ID);
+        let can_wait = rumor.previous.is_some() && self.order.can_hold_back(&self.config);
+        // a node that stops still runs the rumors that it has accepted, and so takes those that they wait for
+        let is_too_late = turn.view.is_stopping() && !rumor.message.is_news() && !self.order.is_awaited(id);
+        if is_too_long || is_too_late || !self.has_room(rumor.size) || (!can_wait && self.is_over_share(turn, id)) {
             self.quicken_comparisons(turn);
             return Break(Answer::Busy);
         }
         Continue(())
     }
 
-    /// Decides whether this node is owed a rumor, and marks it as seen.
-    fn judge(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>, Judged> {
-        let id = &rumor.id;
-        let now = micros(turn.now);
-        let born = now - micros(rumor.age);
-        let mut claim = self.claim_of(rumor, born);
-        let mut runs = self.should_run(rumor, claim);
-        let mark = if !self.seen.may_have_forgotten(id, born, &self.config) {
-            self.seen.insert(id, born, now, &self.config)
-        } else if self.reports_gap_for(rumor) && self.store.get(id).is_none() {
-            // This node may have run the rumor and forgotten that, so it reports a gap instead of running it.
-            if runs {
-                claim = StayClaim::Doubtful;
-            }
-            runs = false;
-            self.seen.insert(id, born, now, &self.config)
+    /// Returns whether the origin of a rumor has used up its share of the node. The node then neither accepts nor pulls the rumor.
+    pub(super) fn is_over_share(&self, turn: &Turn<'_, P, M>, id: &Id<P>) -> bool {
+        self.order.refuses(&self.ledger, id, &self.config) || !turn.view.has_room_for(id.origin())
+    }
+
+    /// Gives a new rumor to its stream, or has it run at once if it has none.
+    fn queue(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>) {
+        if let (Some((stream, sequence)), Some(previous), Some(claim)) = (rumor.id.place(), rumor.previous, self.claim()) {
+            let previous = Position { sequence: sequence.saturating_sub(1), ..previous };
+            let node = Receiver { now: turn.now, view: turn.view, config: &self.config };
+            self.order.add(&mut self.ledger, claim, &node, (stream, previous), rumor);
         } else {
-            MarkOutcome::Seen
-        };
-        match mark {
-            MarkOutcome::New => Continue(Judged { born, claim, runs }),
-            MarkOutcome::Full => Break(Answer::Busy),
-            MarkOutcome::Seen => {
-                self.arrived(id, turn.out);
-                Break(Answer::Had)
+            self.queue_streamless(turn, rumor);
+        }
+        // Only the sender vouches for the age, and no comparison would show a forgery that is about to expire.
+        if self.config.expires_soon(rumor.urgency, rumor.age) && self.is_from_stay(rumor) {
+            self.doubt(turn, &rumor.id, rumor.message.digest());
+        }
+    }
+
+    fn queue_streamless(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>) {
+        let verdict = match self.claim() {
+            // membership tells old news from new by itself
+            _ if rumor.message.is_news() => Verdict::Run,
+            Some(claim) if rumor.id.origin() != Some(self.me) => {
+                claim.on_rumor(rumor.stamp, rumor.replay, self.ledger.streamless.floor())
             }
+            // a former process of this node has started the rumor, and has run it
+            _ => Verdict::Skip,
+        };
+        self.cache_id(turn.now, rumor);
+        match verdict {
+            Verdict::Run => self.order.push(Delivery::Run(rumor.id.clone(), rumor.message.clone())),
+            Verdict::Overflow => self.order.note_overflow(),
+            Verdict::Skip | Verdict::Gap => self.ledger.note_change_of_id(&rumor.id),
         }
     }
 
-    /// Returns whether a [flow](super::flow::Flow) reports this rumor if it is doubtful.
-    fn reports_gap_for(&self, rumor: &Rumor<P, M>) -> bool {
-        rumor.is_ordered() && self.stay.has_tenure()
+    /// Remembers a rumor without a stream for as long as a peer can send it.
+    pub(super) fn cache_id(&mut self, now: Duration, rumor: &Rumor<P, M>) {
+        let lasts = self.config.age_limit(rumor.urgency).saturating_sub(rumor.age) + 2 * self.config.transit;
+        let stamp = if rumor.message.is_news() { None } else { Some(rumor.stamp) };
+        self.ledger.note_stamp(stamp.unwrap_or_default());
+        self.ledger.streamless.insert(rumor.id.clone(), stamp, micros(now + lasts));
+        self.ledger.trim_streamless(micros(now), &self.config);
     }
 
-    /// Returns whether a rumor with this claim runs here. A calm rumor is news, which also runs if it is from before the stay, unless
-    /// the history that this node got from its sponsor includes it.
-    pub(super) fn should_run(&self, rumor: &Rumor<P, M>, claim: StayClaim) -> bool {
-        // The process that started it has run it, even if it ended before its disk had the life of that rumor.
-        if rumor.id.origin() == Some(self.me) && self.former_process.is_some() {
-            return false;
-        }
-        let is_news = rumor.urgency.is_calm() && !self.stay.has_skipped(&rumor.id);
-        claim == StayClaim::Owed || rumor.replay || self.config.replay || is_news
-    }
-
-    /// Moves the cursor of the rumor's stream, and has the rumor run or reported.
-    fn deliver(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>, &Judged { born, claim, runs }: &Judged) {
-        let id = &rumor.id;
-        let has_run_before = self.has_run_under_former_id(turn, rumor, born);
-        self.doubt_if_unverifiable(turn, rumor, has_run_before);
-        if rumor.former.is_none() && !rumor.urgency.is_calm() {
-            self.move_cursor(id, claim);
-        }
-        self.note_predecessor(turn.now, rumor);
-        if has_run_before {
-            return;
-        }
-        if runs {
-            turn.out.push(Output::Perform { id: id.clone(), message: rumor.message.clone() });
-        } else if claim == StayClaim::Doubtful && self.reports_gap_for(rumor) {
-            self.traffic_mut().doubtful.extend(rumor.message.extent().map(|extent| (id.clone(), extent)));
-        }
-    }
-
-    /// Plans to ask the origin about a rumor whose forgery no comparison would show.
-    fn doubt_if_unverifiable(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>, has_run_before: bool) {
-        let id = &rumor.id;
-        if let Some(former) = rumor.former
-            && has_run_before
-        {
-            self.doubt(turn, id, MarkedFor::Former(former));
-        } else if self.config.expires_soon(rumor.urgency, rumor.age) && !self.was_skipped(rumor) {
-            // Only the sender vouches for the age, and may have forged it.
-            self.doubt(turn, id, MarkedFor::Message(stable_hash(id, &rumor.message)));
-        }
-    }
-
-    /// Returns whether a rumor was skipped as one from before the stay, under its id or under its former id.
-    fn was_skipped(&self, rumor: &Rumor<P, M>) -> bool {
-        if self.stay.has_skipped(&rumor.id) {
-            return true;
-        }
-        rumor.id.formerly(rumor.former).is_some_and(|former| self.stay.has_skipped(&former))
+    pub(super) fn is_from_stay(&self, rumor: &Rumor<P, M>) -> bool {
+        self.stay.since().is_some_and(|since| rumor.stamp >= since)
     }
 
     /// Holds a rumor for others, also one from before the stay, and spreads it by its arcs or as an epidemic.
-    fn pass_on(&mut self, turn: &mut Turn<'_, P, M>, rumor: Rumor<P, M>, judged: &Judged, route: Route<P>) {
+    fn pass_on(&mut self, turn: &mut Turn<'_, P, M>, rumor: Rumor<P, M>, route: Route<P>) {
         let Route { from, is_covered, expected } = route;
-        let &Rumor { hop, age, urgency, size, .. } = &rumor;
+        let &Rumor { age, urgency, size, .. } = &rumor;
         if !urgency.is_calm() && !is_covered {
             self.quicken_comparisons(turn);
         }
-        if self.config.hop_limit.is_some_and(|limit| hop >= limit) {
-            return;
+        if !self.is_worth_holding(&rumor) {
+            return self.ledger.note_release(&rumor.id);
         }
-        // An earlier rumor has been spread, so it is left to comparison. A push of it would look young to another newcomer.
-        let is_earlier = judged.claim != StayClaim::Owed && (!urgency.is_calm() || self.stay.has_skipped(&rumor.id));
-        let is_fresh = age < self.fresh_age() && !self.has_arcs_under_way(turn.now);
-        let spreads = !is_earlier && !is_covered && (!expected.compared || is_fresh);
+        let is_young = age < self.fresh_age();
+        let is_fresh = is_young && !self.has_arcs_under_way(turn.now);
+        // a rumor from before the stay has been spread, unless it has just started
+        let is_spreading = is_young || self.is_from_stay(&rumor);
+        let spreads = is_spreading && !is_covered && (!expected.compared || is_fresh);
         let id = rumor.id.clone();
         // A reference node must not get the rumor back.
         let pushed_to = match from {
             Some(sender) if turn.view.is_reference(sender) => vec![sender],
             _ => Vec::new(),
         };
-        self.hold(
-            &id,
-            HeldRumor { waiting: spreads, pushed_to, ..HeldRumor::new(rumor, judged.born, RumorSource::Relay) },
-        );
+        let born = micros(turn.now) - micros(age);
+        self.hold(&id, HeldRumor { waiting: spreads, pushed_to, ..HeldRumor::new(rumor, born, RumorSource::Relay) });
         if spreads {
             self.begin_epidemic(turn, QueuedRumor { id: id.clone(), size, from, arc: None }, urgency.is_calm());
         }
@@ -261,7 +218,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns the age up to which a rumor is still being spread.
-    pub(super) fn fresh_age(&self) -> Duration {
+    fn fresh_age(&self) -> Duration {
         self.tick_length() * FRESH_TICKS
     }
 

@@ -63,8 +63,7 @@ pub struct GossipConfig {
     pub retained_bytes: usize,
     /// How long a rumor is available after its start. From one tick; default 10 minutes.
     ///
-    /// Afterwards all nodes reject it, so that none runs again what its seen set has forgotten. A partition can
-    /// last as long without loss, if counts and bytes permit. Guessed.
+    /// A partition can last as long without loss, if counts and bytes permit. Guessed.
     pub retained_age: Duration,
     /// The most peers to which each node sends a calm rumor, including the two neighbours. From 1; default 3.
     ///
@@ -83,30 +82,16 @@ pub struct GossipConfig {
     ///
     /// Nodes that join later do not ask for it. Guessed: twice the interval at which membership exchanges views.
     pub calm_age: Duration,
-    /// How much a rumor's age can be too low: the longest time that a request is under way. Default 5 s, the default
-    /// deadline of a call.
+    /// How long a request is usually under way at most. Ids and deleted groups are remembered for twice this time beyond
+    /// `retained_age`. Default 5 s, the default deadline of a call.
     pub transit: Duration,
-    /// The number of (origin, incarnation) pairs remembered. From 1; default 16,384, about 2.5 MB at most.
+    /// The number of streams remembered. From 1; default 8,192, about 1.6 MB.
     ///
-    /// If there are more, those whose last rumor is oldest are forgotten, and rumors of that age from unknown origins
-    /// are rejected. It should be several times `retained_count`, so that no peer holds such old rumors.
-    pub origins: usize,
-    /// The number of such pairs from which those are forgotten whose rumors have expired, which costs no rumor. Default: no such bound.
-    pub past_origins: usize,
-    /// The most lives remembered of one origin. From 1; default 64. If that many are known, rumors of an earlier
-    /// life count as seen.
-    ///
-    /// Beyond four, old lives are forgotten once their rumors have expired. 64 allow a restart every ten seconds during `retained_age`.
-    pub lives: usize,
-    /// The number of stretches of sequences remembered above the lowest gap, per origin and life. From 1; default
-    /// 1,024.
-    ///
-    /// If n rumors are sent at once and arrive in random order, there are n/4 stretches on average at the worst moment.
-    /// Beyond the limit the lowest gap is closed if it is older than `transit`; otherwise the rumor is
-    /// rejected as `Busy`.
-    pub gaps: usize,
-    /// The number of opaque ids remembered. From 1; default 16,384, four times `retained_count` for the same reason.
-    pub opaque_ids: usize,
+    /// Beyond it, the stream with the oldest last rumor is dropped, and rumors that are no younger run in no stream that is new to the
+    /// node. It should exceed `retained_count`, so that no peer holds such rumors.
+    pub streams: usize,
+    /// The number of ids remembered of rumors without a stream. From 1; default 16,384, four times `retained_count` for the same reason.
+    pub streamless_ids: usize,
     /// The number of this node's own rumors that may be under way to their first peers. From 1; default 1,024.
     ///
     /// Beyond it, [`broadcast`](super::Gossip::broadcast) fails with `Busy`. Default: enough for a burst of a thousand.
@@ -130,7 +115,7 @@ pub struct GossipConfig {
     /// The bytes of payload in the answer to one pull, on the wire. From 0; default 1 MiB. One rumor of any size always fits.
     /// Guessed.
     pub transfer_bytes: usize,
-    /// The number of stretches in one page of a comparison. From 1; default 512. Guessed.
+    /// The number of stretches, and of heads, in one page of a comparison. From 1; default 512. Guessed.
     pub page: usize,
     /// The number of offered rumors that are remembered until they are received. From 1; default 8,192, two pages of
     /// everything. Comparison finds further ones again. Guessed. As many rumors can be [doubted](super::Load::doubted).
@@ -138,16 +123,6 @@ pub struct GossipConfig {
     /// Whether newcomers run every rumor that is still held, and not only those started after they entered. Default
     /// `false`.
     pub replay: bool,
-    /// The time that a node may take to learn the history before it enters. From 1 ms; default 1 s.
-    ///
-    /// Afterwards the node takes part and asks on: it misses nothing that is started later, and tells older rumors by their
-    /// age. An operator waits for the entry. A node waits longer for a peer that is too distant to answer in this time. Guessed.
-    pub entry_time: Duration,
-    /// The time for an entry while no peer has answered or is known to be alive. From 1 ms; default 300 ms.
-    ///
-    /// A new group whose other members do not exist takes this long. Silent peers are asked twice more in it, in case
-    /// requests were lost. Guessed.
-    pub entry_silence: Duration,
 }
 
 impl Default for GossipConfig {
@@ -167,11 +142,8 @@ impl Default for GossipConfig {
             calm_interval: Duration::from_millis(100),
             calm_age: Duration::from_mins(1),
             transit: Duration::from_secs(5),
-            origins: 16_384,
-            past_origins: usize::MAX,
-            lives: 64,
-            gaps: 1024,
-            opaque_ids: 16_384,
+            streams: 8192,
+            streamless_ids: 16_384,
             own_in_flight: 1024,
             queue_count: 4096,
             queue_bytes: 32 << 20,
@@ -182,8 +154,6 @@ impl Default for GossipConfig {
             page: 512,
             wanted: 8192,
             replay: false,
-            entry_time: Duration::from_secs(1),
-            entry_silence: Duration::from_millis(300),
         }
     }
 }
@@ -196,7 +166,7 @@ impl GossipConfig {
         limit.saturating_sub(age) < (self.retained_age / 20).min(limit / 2)
     }
 
-    /// Returns the age up to which a rumor is accepted.
+    /// Returns the age up to which a rumor is held.
     pub(super) fn age_limit(&self, urgency: Urgency) -> Duration {
         match urgency {
             Urgency::Normal => self.retained_age,

@@ -11,8 +11,6 @@ use crate::time::Micros;
 #[derive(Clone, Debug)]
 pub(super) struct Doubts<P> {
     open: BTreeMap<Id<P>, Doubt>,
-    /// For each origin, the last used number that it was told, and until when a peer can hold the rumor that has led to that.
-    reported: BTreeMap<P, (Id<P>, Micros)>,
     /// The last id that was asked for.
     last: Option<Id<P>>,
     is_asking: bool,
@@ -22,25 +20,15 @@ pub(super) struct Doubts<P> {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Doubt {
-    pub(super) marked_for: MarkedFor,
+    /// The digest of the message that the node has taken under this id, if it can tell.
+    pub(super) taken: Option<u64>,
     /// The time after which the origin no longer holds the rumor.
     pub(super) until: Micros,
 }
 
-/// Why this node marked an id as seen.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum MarkedFor {
-    /// A message, which has this hash under the id.
-    Message(u64),
-    /// A rumor that was not run, because it stated this former life and sequence.
-    Former((u64, u64)),
-    /// The node no longer knows it.
-    Unknown,
-}
-
 impl<P> Default for Doubts<P> {
     fn default() -> Self {
-        Doubts { open: BTreeMap::new(), reported: BTreeMap::new(), last: None, is_asking: false, is_paused: false }
+        Doubts { open: BTreeMap::new(), last: None, is_asking: false, is_paused: false }
     }
 }
 
@@ -50,7 +38,7 @@ impl<P: Copy + Ord> Doubts<P> {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.open.is_empty() && self.reported.is_empty()
+        self.open.is_empty()
     }
 
     /// Adds a doubt about a numbered id, unless it is in doubt already or `limit` ids are.
@@ -58,20 +46,6 @@ impl<P: Copy + Ord> Doubts<P> {
         if self.open.len() < limit {
             self.open.entry(id.clone()).or_insert(doubt);
         }
-    }
-
-    /// Notes that an open doubt tells its origin of a used number. Up to `limit` origins are remembered.
-    pub(super) fn note_report(&mut self, id: &Id<P>, limit: usize) {
-        if let Some(origin) = id.origin()
-            && let Some(doubt) = self.open.get(id)
-            && (self.reported.len() < limit || self.reported.contains_key(&origin))
-        {
-            self.reported.insert(origin, (id.clone(), doubt.until));
-        }
-    }
-
-    pub(super) fn has_reported(&self, id: &Id<P>) -> bool {
-        id.origin().and_then(|origin| self.reported.get(&origin)).is_some_and(|(reported, _)| reported == id)
     }
 
     pub(super) fn remove(&mut self, id: &Id<P>) -> Option<Doubt> {
@@ -103,6 +77,5 @@ impl<P: Copy + Ord> Doubts<P> {
     pub(super) fn tick(&mut self, now: Micros) {
         self.is_paused = false;
         self.open.retain(|_, doubt| doubt.until >= now);
-        self.reported.retain(|_, (_, until)| *until >= now);
     }
 }

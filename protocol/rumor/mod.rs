@@ -3,11 +3,10 @@
 //! # The exchange
 //!
 //! ```text
-//! A has a rumor that B may lack    A ── Push(rumor) [+ arc] ─▶ B    A ◀── receipt | Fresh | Had | Stale | Busy ── B
+//! A has a rumor that B may lack    A ── Push(rumor) [+ arc] ─▶ B    A ◀── receipt | Fresh | Had | Busy ────────── B
 //!   a large one that B may have    A ── Offer(ids) [+ arc] ──▶ B    A ◀── receipt | Noted ─────────────────────── B
 //! B lacks one that A offered       B ── Pull(ids) ───────────▶ A    B ◀── Rumors(some, more) ──────────────────── A
 //! now and then, A meets a random B A ── Compare(hash) ───────▶ B    A ◀── Same | Differs(page) ────────────────── B
-//! A is new in the group            A ── Enter ───────────────▶ B    A ◀── Seen(history) ───────────────────────── B
 //! ```
 //!
 //! 1. *A push hands over an arc* (`push/arcs.rs`). The members stand on a [`Ring`]. The origin splits it into as many parts as the fan-out, and
@@ -21,15 +20,13 @@
 //! 4. *Rumors that can wait travel together,* as an epidemic: [calm](Urgency::Calm) ones in one offer, and small ones in
 //!    [rounds](GossipConfig::round) if the group has these.
 //! 5. *Comparisons repair the rest* (`repair/comparing.rs`), such as a partition, or the arc of a relay that has died after its receipt. Two nodes
-//!    compare a hash of what they hold, and then pages of ids. That becomes [rare](GossipConfig::idle_ticks) while it finds nothing, and
+//!    compare a hash of what they hold and know, and then pages of ids and heads. That becomes [rare](GossipConfig::idle_ticks) while it finds nothing, and
 //!    happens once per tick after a sign of loss: a difference, a refusal, a failed pull, or a rumor without an arc.
-//! 6. *A node runs a rumor once per life* (`history/seen.rs`). It marks the id first. The seen set forgets in order to stay bounded, and rejects
-//!    a rumor if it cannot tell. A node that [stores](Gossip::take_changes) the set [resumes](Gossip::resume) after a restart.
-//! 7. *A node runs the rumors of its stay in the group* (`history/stay.rs`). It tells earlier ones by their age and by the history of a
-//!    member, and only holds them for others, unless they ask for [replay](Manner::replay). `accepting.rs` has the stages of each rumor.
-//! 8. *An id belongs to its origin* (`verifying.rs`). A node that finds [two messages](Content::digest) under one id asks the origin. An
-//!    origin whose numbers or life others know already continues after them, and sends what was rejected as `Stale` again.
-//! 9. *[Reference nodes](View::is_reference) accept only pushes.* They get each rumor at most once from each node, in place of offers and
+//! 6. *Stamps and cursors decide what runs* ([`streams`]): each rumor of the node's stay (`stay.rs`), once and in order. A node only
+//!    holds the other rumors for its peers. `accepting.rs` has the stages of each rumor.
+//! 7. *An id belongs to its origin* (`verifying.rs`). A node that finds [two messages](Content::digest) under one id asks the origin. An
+//!    origin that hears of a rumor which it has yet to start opens a new stream.
+//! 8. *[Reference nodes](View::is_reference) accept only pushes.* They get each rumor at most once from each node, in place of offers and
 //!    comparisons.
 //!
 //! # How to drive it
@@ -37,12 +34,12 @@
 //! [`Gossip`] is the state of one node in one group. It has no clock, socket or generator of its own: each call passes
 //! the time since the node started, the group's members, the fan-out, and a generator ([`Context`]). There are three
 //! entry points: [`broadcast`](Gossip::broadcast) starts a rumor, [`respond`](Gossip::respond) returns the answer to a
-//! request, and [`handle`](Gossip::handle) takes an [`Input`]. Each appends [`Output`]s.
+//! request, and [`handle`](Gossip::handle) takes an [`Input`]. Each appends [`Output`]s. After each,
+//! [`deliver`](Gossip::deliver) hands out the rumors whose turn has come.
 //!
 //! Every [`Output::Send`] carries a [`Token`]. Report the answer or the failure with the token, once, in any order and
 //! after any time: the transport has the timeouts. Begin with [`Input::Start`], after which the
-//! tick continues by itself, and then give [`Input::Enter`], unless the node is in the group from its beginning
-//! ([`Gossip::new`] instead of [`Gossip::newcomer`]).
+//! tick continues by itself, and give [`Input::Enter`] when a stay has begun.
 //!
 //! ```
 //! use std::{sync::Arc, time::Duration};
@@ -55,8 +52,8 @@
 //! let fanout = Fanout::Log.count(members.len());
 //! let mut context = Context { now: Duration::ZERO, view: &members[..], fanout, chance: &mut chance };
 //! let config = Arc::new(GossipConfig::default());
-//! let mut one = Gossip::new(1u32, 1, config.clone());
-//! let mut two = Gossip::new(2u32, 1, config);
+//! let mut one = Gossip::new(1u32, config.clone());
+//! let mut two = Gossip::new(2u32, config);
 //!
 //! let mut out = Vec::new();
 //! one.broadcast(&mut context, "news", 4, &mut out)?;
@@ -65,7 +62,8 @@
 //! let mut performed = Vec::new();
 //! let answer = two.respond(&mut context, Some(1), request, &mut performed);
 //! assert_eq!(answer, Answer::Fresh);
-//! assert!(matches!(performed[0], Output::Perform { message: "news", .. }));
+//! assert!(two.deliver(&mut context, &mut performed));
+//! assert!(matches!(performed.last(), Some(Output::Perform { message: "news", .. })));
 //!
 //! one.handle(&mut context, Input::Answer { token, from: 2, answer }, &mut out);
 //! assert!(matches!(out[0], Output::Settled { .. }));
@@ -74,7 +72,7 @@
 //!
 //! # What is not here
 //!
-//! The machine keeps no order and makes no origin wait: `flow/` does that, by [`Order`] and [`Window`]. There is no acknowledgement by all
+//! The machine gives up no missing rumor and makes no origin wait: [`flow`] does both. There is no acknowledgement by all
 //! members: `Settled` reports on the first peers. No tree outlasts its rumor, as those of Plumtree do, so there is none to repair. There is
 //! no membership: each call passes the members of the group.
 //!
@@ -86,40 +84,39 @@
 
 use std::time::Duration;
 
-use crate::{Chance, life::LifeLimits};
+use crate::{Chance, clock::HybridTime};
 
 mod accepting;
 mod config;
+mod custody;
+mod delivering;
 mod doubts;
 pub mod flow;
 mod gossip;
-mod history;
 mod message;
 mod names;
 mod push;
 mod receiving;
 mod repair;
 mod responding;
+mod stay;
+mod store;
+pub mod streams;
 #[cfg(test)]
 mod tests;
-mod transit;
 mod turn;
 mod verifying;
 
 pub use accepting::MAX_OPAQUE_ID;
 pub use config::GossipConfig;
 pub use flow::intake::Intake;
-pub use flow::order::{Arrival, Order, Step};
-pub use flow::place::Place;
 pub use flow::window::{Progress, Window};
-pub use gossip::{Gossip, Memory};
-pub(crate) use history::stored::SeenChanges;
-pub use history::stored::{MessageCount, Prehistory, Remembered, SeenChange, SeenLife, SeenStretch, StoredStay};
-pub use message::Extent;
-pub use message::{Answer, Content, Disbelief, History, Id, Page, Request, Rumor, Size, Stretch, Urgency};
+pub use gossip::Gossip;
+pub(crate) use message::hexadecimal;
+pub use message::{Answer, Content, Id, Page, Request, Rumor, Size, Stretch, Urgency};
 pub use push::arcs::{Handover, RingView};
 pub use responding::{Reception, Response};
-pub use transit::Transits;
+pub use streams::{Gap, Head, Ledger, Position, StreamId};
 
 pub use crate::ring::Ring;
 
@@ -162,45 +159,29 @@ pub trait View<P> {
         None
     }
 
-    /// Returns whether this process has just started, and has yet to reach its seeds.
-    fn is_joining(&self) -> bool {
-        false
-    }
-
-    /// Returns whether this node is ready.
-    fn is_ready(&self) -> bool {
-        false
-    }
-
-    /// Returns how much of its age the push that is being answered has gained since it left its sender.
-    fn push_delay(&self) -> Duration {
-        Duration::ZERO
-    }
-
     /// Returns whether the driver knows the address of an origin, which need not be a member of the group. The rumors of other
     /// origins are never doubted, so that made-up origins leave room for real ones.
     fn can_ask(&self, _origin: P) -> bool {
         true
     }
 
-    /// Returns the life that a peer states, or `None` if it is not known.
-    fn life(&self, _peer: P) -> Option<u64> {
-        None
+    /// Returns the time of the node's [clock](crate::clock). The default serves nodes that have all started at once.
+    fn clock(&self, now: Duration) -> HybridTime {
+        HybridTime::new(now.as_micros() as u64).next()
     }
 
-    /// Returns which lives the node accepts at present: by default all that can be sent.
-    fn limits(&self) -> LifeLimits {
-        LifeLimits::default()
+    /// Returns whether a clock can have shown this stamp.
+    fn believes(&self, _stamp: HybridTime) -> bool {
+        true
     }
 
-    /// Returns whether the origin of this rumor has used up its share of the messages that the node runs. The node then neither accepts nor
-    /// pulls the rumor, and finds it later by a comparison.
-    fn is_over_share(&self, _id: &Id<P>) -> bool {
-        false
+    /// Returns whether the node can take another message of an origin now. `None` stands for all reference nodes.
+    fn has_room_for(&self, _origin: Option<P>) -> bool {
+        true
     }
 
-    /// Returns whether the node accepts an [ordered](Content::ordered_in) rumor all the same, because it can wait in the [`Order`].
-    fn can_hold_back(&self) -> bool {
+    /// Returns whether the node refuses new work, because it ends.
+    fn is_stopping(&self) -> bool {
         false
     }
 }
@@ -242,29 +223,20 @@ impl<P, V: View<P> + ?Sized> View<P> for &V {
     fn stalled_for(&self, peer: P) -> Option<Duration> {
         (**self).stalled_for(peer)
     }
-    fn is_joining(&self) -> bool {
-        (**self).is_joining()
-    }
-    fn is_ready(&self) -> bool {
-        (**self).is_ready()
-    }
-    fn push_delay(&self) -> Duration {
-        (**self).push_delay()
-    }
-    fn can_hold_back(&self) -> bool {
-        (**self).can_hold_back()
-    }
     fn can_ask(&self, origin: P) -> bool {
         (**self).can_ask(origin)
     }
-    fn life(&self, peer: P) -> Option<u64> {
-        (**self).life(peer)
+    fn clock(&self, now: Duration) -> HybridTime {
+        (**self).clock(now)
     }
-    fn limits(&self) -> LifeLimits {
-        (**self).limits()
+    fn believes(&self, stamp: HybridTime) -> bool {
+        (**self).believes(stamp)
     }
-    fn is_over_share(&self, id: &Id<P>) -> bool {
-        (**self).is_over_share(id)
+    fn has_room_for(&self, origin: Option<P>) -> bool {
+        (**self).has_room_for(origin)
+    }
+    fn is_stopping(&self) -> bool {
+        (**self).is_stopping()
     }
 }
 
@@ -287,10 +259,9 @@ pub struct Context<'a, V: ?Sized> {
 pub enum Input<P, M> {
     /// The node has started. Give this input once and first, and again if the timers were lost.
     Start,
-    /// The node should enter the group, in which it may be new. [`Output::Entered`] follows, at once if the node has
-    /// entered before or is alone in the group.
+    /// A stay has begun, or the node has restarted in one. It compares with a member at once.
     Enter {
-        /// A peer that is known to be alive and to have entered, if any.
+        /// A member that is known to be alive, if any.
         through: Option<P>,
     },
     /// A peer has stated that it holds other rumors than this node. The node compares with it at once, unless a
@@ -320,14 +291,16 @@ pub enum Input<P, M> {
 /// What the driver has to do, in this order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output<P, M> {
-    /// Run this message. It is new here, and already marked as seen. An id occurs a second time only if its first message
-    /// was forged.
+    /// Run this message. An id occurs a second time only if its first message was forged. A driver that stores the ledger
+    /// reports the [beginning](Ledger::begin) of each.
     Perform {
         /// The id of the rumor.
         id: Id<P>,
         /// The message to run.
         message: M,
     },
+    /// Report messages that this node was owed and does not run.
+    Gap(Gap<P>),
     /// Send a request, and report its answer or failure with the token.
     Send {
         /// The token for the report.
@@ -354,15 +327,6 @@ pub enum Output<P, M> {
         /// The id that [`Gossip::broadcast`] returned.
         id: Id<P>,
     },
-    /// An own rumor was rejected as [stale](Answer::Stale), and is now sent under another id. Both ids will settle.
-    Reissued {
-        /// The id that [`Gossip::broadcast`] returned, or under which the rumor was last reissued.
-        from: Id<P>,
-        /// The id from now on.
-        to: Id<P>,
-    },
-    /// The node has entered the group: every rumor that is started from now on counts as new.
-    Entered,
 }
 
 /// How a rumor spreads.
@@ -379,8 +343,6 @@ pub struct Manner {
 pub enum Timer {
     /// It is time to compare with a peer.
     Tick,
-    /// It is time to ask again for the history.
-    Entry,
     /// It is time to spread the rumors that wait: calm ones, those of a round, or those whose receipts are late.
     Calm,
 }
@@ -410,16 +372,12 @@ pub struct Load {
     pub retained: usize,
     /// The bytes of memory that their payloads take.
     pub retained_bytes: usize,
-    /// The number of (origin, incarnation) pairs remembered.
-    pub lives: usize,
-    /// The number of stretches of seen sequences above watermarks.
-    pub stretches: usize,
-    /// The number of opaque ids remembered.
-    pub opaque_ids: usize,
-    /// The number of (origin, incarnation) pairs in the history from before this node entered.
-    pub earlier_lives: usize,
-    /// The number of opaque ids in the history from before this node entered.
-    pub earlier_opaque: usize,
+    /// The number of streams remembered.
+    pub streams: usize,
+    /// The number of ids remembered of rumors without a stream.
+    pub streamless_ids: usize,
+    /// The number of rumors that wait for their turn.
+    pub held_back: usize,
     /// The number of rumors that were offered and have not been received.
     pub wanted: usize,
     /// The number of rumors that may be forged, and about which their origins have to be asked.

@@ -1,9 +1,9 @@
 //! The ids of rumors as text.
 //!
 //! ```text
-//! NID/incarnation/sequence      a numbered id
-//! NID/incarnation/first-last    a stretch of numbered ids
-//! {opaque: text}                an opaque id, whose text could look like one of the others
+//! NID/token/sequence      a numbered id
+//! NID/token/first-last    a stretch of numbered ids
+//! {opaque: text}          an opaque id, whose text could look like one of the others
 //! ```
 
 use std::fmt;
@@ -17,7 +17,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::message::{Id, Stretch};
 use crate::life::MOST;
 
-/// Parses the number of a life or a rumor.
+/// Parses a token or a sequence.
 fn number(text: &str) -> Option<u64> {
     text.parse().ok().filter(|number| *number <= MOST)
 }
@@ -27,11 +27,11 @@ impl<P: FromStr> Id<P> {
     pub fn numbered(text: &str) -> Option<Self> {
         let mut parts = text.split('/');
         let origin = parts.next()?;
-        let incarnation = parts.next()?;
+        let token = parts.next()?;
         let sequence = parts.next()?;
-        let incarnation = number(incarnation)?;
+        let token = number(token)?;
         let sequence = number(sequence)?;
-        let id = Id::Numbered { origin: origin.parse().ok()?, incarnation, sequence };
+        let id = Id::Numbered { origin: origin.parse().ok()?, token, sequence };
         parts.next().is_none().then_some(id)
     }
 }
@@ -40,9 +40,9 @@ impl<P: FromStr> Stretch<P> {
     fn numbered(text: &str) -> Option<Self> {
         let (first, last) = text.rsplit_once('-')?;
         match Id::numbered(first)? {
-            Id::Numbered { origin, incarnation, sequence: first } => {
+            Id::Numbered { origin, token, sequence: first } => {
                 let last = number(last).filter(|last| *last >= first)?;
-                Some(Stretch::Numbered { origin, incarnation, first, last })
+                Some(Stretch::Numbered { origin, token, first, last })
             }
             Id::Opaque(_) => None,
         }
@@ -66,8 +66,8 @@ impl<P: fmt::Display> Serialize for Id<P> {
 impl<P: fmt::Display> Serialize for Stretch<P> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
-            Stretch::Numbered { origin, incarnation, first, last } => {
-                serializer.collect_str(&format_args!("{origin}/{incarnation}/{first}-{last}"))
+            Stretch::Numbered { origin, token, first, last } => {
+                serializer.collect_str(&format_args!("{origin}/{token}/{first}-{last}"))
             }
             Stretch::Opaque(text) => Opaque { opaque: &**text }.serialize(serializer),
         }

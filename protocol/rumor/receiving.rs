@@ -1,18 +1,11 @@
 //! Answering offers and pulls, and handling the ends of requests.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use super::{
     Output, Token,
-    doubts::MarkedFor,
     gossip::Gossip,
-    history::{
-        seen::MarkOutcome,
-        store::{HeldRumor, RumorSource},
-    },
-    message::{Answer, Content, Id, Rumor, Size, stable_hash},
+    message::{Answer, Content, Id, Size},
     push::{
         choice::choose,
         handing::NoReceipt,
@@ -20,12 +13,10 @@ use super::{
         traffic::{QueueKind, QueuedRumor, RequestKind, SentRequest},
     },
     repair::wants::{Discovery, Expected, PullFailure},
+    store::HeldRumor,
     turn::Turn,
 };
-use crate::{
-    peer_id::PeerId,
-    time::{Micros, micros},
-};
+use crate::{peer_id::PeerId, time::micros};
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Ends the pull for a rumor that has arrived.
@@ -45,19 +36,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         expected
     }
 
-    /// Notes that a peer holds a rumor, if this node lacks it. Returns whether it does. A node that has not entered
-    /// wants only what is pushed: comparison brings the rest later.
+    /// Notes that a peer holds a rumor, if this node is in the group and lacks it. Returns whether it does.
     pub(super) fn note_holder(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, from: P, discovery: Discovery) -> bool {
-        self.note_if_own(turn, id);
-        if !self.has_entered() || from == self.me {
-            return false;
-        }
-        let is_lacking = !self.has_seen(id) || (self.lacks_again(id) && self.superseding(id).is_none());
-        if !is_lacking || self.disbelieves(turn.view, id).is_some() {
+        self.close_if_forged(id);
+        if !self.is_in_group() || from == self.me || !self.lacks(id) {
             return false;
         }
         self.schedule.note_progress();
-        if !turn.view.is_over_share(id) {
+        if !self.is_over_share(turn, id) {
             let limit = self.config.wanted;
             self.traffic_mut().wants.note(id, from, discovery, limit);
         }
@@ -73,125 +59,18 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    /// Handles an id that a peer knows, if this node is its origin. See [`note_own`](Self::note_own).
-    fn note_if_own(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>) {
-        if let Id::Numbered { origin, incarnation, sequence } = *id
-            && origin == self.me
-        {
-            self.note_own(turn, incarnation, sequence);
-        }
-    }
-
-    pub(super) fn offered(&mut self, turn: &Turn<'_, P, M>, from: Option<P>, ids: &[Id<P>]) -> Answer<P, M> {
-        let Some(from) = from else { return Answer::Noted };
-        let mut stale = None;
+    pub(super) fn offered(&mut self, turn: &Turn<'_, P, M>, from: Option<P>, ids: &[Id<P>]) {
+        let Some(from) = from else { return };
         let mut sources = None;
         for id in ids {
-            // A rumor that is older than this process is pulled within this node's zone if possible. A new one may not be there yet.
-            if self.is_far(turn, from) && (self.lacks_again(id) || self.stay.has_skipped(id)) {
+            // A rumor that the cursor has passed is pulled within this node's zone if possible. A new one may not be there yet.
+            if self.is_far(turn, from) && self.has_seen(id) && self.lacks(id) {
                 let sources = sources.get_or_insert_with(|| self.sources(turn, from));
                 self.note_holders(turn, id, sources, Discovery::Offered);
             } else {
                 self.note_holder(turn, id, from, Discovery::Offered);
             }
-            if id.origin() == Some(from) {
-                stale = stale.max(self.superseding(id));
-            }
         }
-        match stale {
-            Some(incarnation) => Answer::Stale { incarnation },
-            None => Answer::Noted,
-        }
-    }
-
-    /// Returns the latest known life of the id's origin, if the id is rejected because it belongs to an earlier one.
-    pub(crate) fn superseding(&self, id: &Id<P>) -> Option<u64> {
-        if self.is_own(id) || self.started_formerly(id) { None } else { self.seen.superseding(id, &self.config) }
-    }
-
-    /// Returns whether a rumor that its origin started again was run here under its former id. From now on the
-    /// former id is not run either.
-    pub(super) fn has_run_under_former_id(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>, born: Micros) -> bool {
-        let Some(former) = rumor.id.formerly(rumor.former) else { return false };
-        let known = former != rumor.id
-            && (self.is_own(&former) || self.started_formerly(&former) || self.seen.is_marked(&former));
-        let hash = stable_hash(&former, &rumor.message);
-        // All nodes receive the new id instead, so that no comparison would show a forgery under the former one.
-        self.doubt_held(turn, &former);
-        if let Some(held) = self.store.get(&former)
-            && !held.waiting
-            && held.source != RumorSource::Own
-            && held.hash(&former) == hash
-        {
-            self.store.remove(&former);
-        }
-        if !known && self.seen.mark(&former, born, micros(turn.now), &self.config) == MarkOutcome::New {
-            self.doubt(turn, &former, MarkedFor::Message(hash));
-        }
-        known
-    }
-
-    /// Sends an own rumor again in a later life, because a peer rejected it and knows the life `known` of this node.
-    pub(super) fn refused_as_stale(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, known: u64) {
-        let Id::Numbered { incarnation: life, .. } = *id else { return };
-        if self.started_formerly(id) {
-            // Peers have replaced their record of its life by those of later lives, so they would run it again under a new id. It is
-            // not sent again: it has had the time of all those lives to spread.
-            if let Some(held) = self.store.get_mut(id) {
-                held.source = RumorSource::Regained;
-            }
-            return;
-        }
-        // The rumor may have been sent again already.
-        let Some(held) = self.store.get(id) else { return };
-        if held.source != RumorSource::Own || held.waiting {
-            return;
-        }
-        // Without room, the rumor waits until it is next offered.
-        if known < life || !self.has_room(held.size) {
-            return;
-        }
-        let includes_present = true;
-        self.make_room_above(turn, known, includes_present);
-        // there may be no later life
-        if self.incarnation > known {
-            self.reissue_earlier(turn);
-            self.reissue(turn, id);
-        }
-    }
-
-    /// Starts the rumors of this process's earlier lives again, before the first one of its present life. Members keep the order of each
-    /// life alone, so these would otherwise be overtaken.
-    pub(super) fn reissue_earlier(&mut self, turn: &mut Turn<'_, P, M>) {
-        if self.sequence > 0 {
-            return;
-        }
-        let own =
-            self.store.between(None, None).filter(|id| id.origin() == Some(self.me) && !self.started_formerly(id));
-        for id in Vec::from_iter(own.cloned()) {
-            let is_ordered =
-                |held: &HeldRumor<P, M>| held.source == RumorSource::Own && !held.waiting && !held.urgency.is_calm();
-            if self.store.get(&id).is_some_and(|held| is_ordered(held) && self.has_room(held.size)) {
-                self.reissue(turn, &id);
-            }
-        }
-    }
-
-    fn reissue(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>) {
-        let Id::Numbered { incarnation: life, sequence, .. } = *id else { return };
-        let Some(held) = self.store.remove(id) else { return };
-        let size = held.size;
-        self.sequence += 1;
-        let origin = self.me;
-        let incarnation = self.incarnation;
-        let sequence_now = self.sequence;
-        let to = Id::Numbered { origin, incarnation, sequence: sequence_now };
-        self.traffic_mut().own.insert((incarnation, sequence_now), 0);
-        let former = held.former.or(Some((life, sequence)));
-        self.hold(&to, HeldRumor { former, hash: OnceLock::new(), waiting: true, served: None, ..held });
-        self.enqueue(QueueKind::Main, QueuedRumor { id: to.clone(), size, from: None, arc: None });
-        turn.out.push(Output::Reissued { from: id.clone(), to });
-        self.quicken_comparisons(turn);
     }
 
     pub(super) fn has_room(&self, size: Size) -> bool {
@@ -210,7 +89,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn hold(&mut self, id: &Id<P>, held: HeldRumor<P, M>) {
         self.schedule.note_progress();
         self.store.insert(id.clone(), held);
-        self.store.trim(&self.config);
+        self.trim_store();
+    }
+
+    /// Drops the oldest rumors until count and bytes are within bounds, except those that still have to be spread and the last one.
+    pub(super) fn trim_store(&mut self) {
+        let count = 1..=self.config.retained_count;
+        self.store.trim_to(count, self.config.retained_bytes, |id| self.ledger.note_release(id));
     }
 
     /// Adds a rumor to a queue.
@@ -225,9 +110,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     pub(super) fn supply(&mut self, turn: &Turn<'_, P, M>, to: Option<P>, ids: &[Id<P>]) -> Answer<P, M> {
         for id in ids {
-            self.note_if_own(turn, id);
+            self.close_if_forged(id);
         }
-        let mut reissued = None;
         let mut rumors = Vec::new();
         let mut total = 0usize;
         let mut more = false;
@@ -238,12 +122,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                     continue;
                 }
                 Some(held) => outgoing_rumor(id, held, micros(turn.now)),
-                None if id.origin() != Some(self.me) => continue,
-                // a node that doubts the former id of a rumor has to learn its message
-                None => match reissued.get_or_insert_with(|| self.reissued()).get(id) {
-                    Some(held) => Rumor { former: None, ..outgoing_rumor(id, held, micros(turn.now)) },
-                    None => continue,
-                },
+                None => continue,
             };
             if !rumors.is_empty() && total.saturating_add(supplied.size.wire) > self.config.transfer_bytes {
                 more = true;
@@ -256,12 +135,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             self.schedule.note_progress();
         }
         Answer::Rumors { rumors, more }
-    }
-
-    /// Returns the own rumors that were sent again, by their former ids.
-    fn reissued(&self) -> BTreeMap<Id<P>, &HeldRumor<P, M>> {
-        let id = |(incarnation, sequence)| Id::Numbered { origin: self.me, incarnation, sequence };
-        self.store.own().filter_map(|held| Some((id(held.former?), held))).collect()
     }
 
     pub(super) fn finish_request(
@@ -291,8 +164,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let ids = match &sent.what {
             RequestKind::Pull(ids) => ids,
             RequestKind::Verify(ids) => return self.origin_answered(turn, ids, Some(answer)),
-            RequestKind::Push { id, .. } => return self.push_answered(turn, &[(**id).clone()], sent, &answer),
-            RequestKind::Offer { ids, .. } => return self.push_answered(turn, &ids.clone(), sent, &answer),
+            RequestKind::Push { .. } | RequestKind::Offer { .. } => return self.push_answered(turn, sent, &answer),
         };
         let Answer::Rumors { rumors, more } = answer else {
             return self.failed(turn, token, sent);
@@ -315,16 +187,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Handles the answer to a push or an offer that is no receipt.
-    fn push_answered(&mut self, turn: &mut Turn<'_, P, M>, ids: &[Id<P>], sent: SentRequest<P>, answer: &Answer<P, M>) {
-        if let Answer::Stale { incarnation } = *answer {
-            // an offer is rejected as a whole, although only its rumors of earlier lives are stale
-            for id in ids {
-                let is_of_known_life = matches!(*id, Id::Numbered { incarnation: life, .. } if life == incarnation);
-                if ids.len() == 1 || !is_of_known_life {
-                    self.refused_as_stale(turn, id, incarnation);
-                }
-            }
-        }
+    fn push_answered(&mut self, turn: &mut Turn<'_, P, M>, sent: SentRequest<P>, answer: &Answer<P, M>) {
         // A first peer that has the rumor has its arc, too, or starts an epidemic. One without a link may be a reference node.
         let is_linked = self.ring(turn).is_some_and(|ring| ring.linked.is_none_or(|linked| linked.contains(sent.to)));
         let is_served = !sent.awaits_receipt() && is_linked && matches!(answer, Answer::Fresh | Answer::Had);

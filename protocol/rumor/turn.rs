@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use rand::RngExt as _;
+
 use super::{Context, Output, View};
-use crate::Chance;
+use crate::{Chance, life::MOST, peer_id::mix};
 
 /// What one call of the machine knows of the world, and the outputs that it collects. The [`Context`] of the call
 /// without its type parameter, so that the machine is compiled once for all kinds of views.
@@ -19,6 +21,11 @@ impl<P, M> Turn<'_, P, M> {
     /// Returns whether this node reaches its peers over links, which lose nothing and take time to open.
     pub(super) fn has_links(&self) -> bool {
         self.view.ring().is_some_and(|ring| ring.linked.is_some())
+    }
+
+    /// Draws the token of a stream. The clock takes part, because two processes can have the same random seed.
+    pub(super) fn draw_token(&mut self) -> u64 {
+        mix(self.chance.random::<u64>() ^ self.view.clock(self.now).get()) % MOST
     }
 }
 

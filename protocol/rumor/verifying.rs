@@ -1,35 +1,35 @@
 //! Asking an origin whether a rumor is its own.
 //!
-//! Any member can send a rumor with an id that its origin is about to use. A node that marks that id as seen would ignore
+//! Any member can send a rumor with an id that its origin is about to use. A node that takes that id would ignore
 //! the real rumor. It therefore pulls a rumor again, from the origin itself, if:
 //!
 //! - a push or a comparison shows that a peer holds another message under the same id;
-//! - no comparison could show that, because the rumor is about to expire, or states a former id.
+//! - no comparison could show that, because the rumor is about to expire.
 //!
 //! Nobody else can answer a request to the origin's address, so the answer decides. If it has another message, the node
-//! runs that one, too, and holds it instead. If the origin has not used the id yet, it skips the id.
+//! runs that one, too, and holds it instead. If the origin has not used the id yet, it opens a new stream.
 //!
 //! Running nothing twice has priority. A node therefore runs the origin's message only if it can tell that this differs from the
 //! message that it has run under the same id. `SECURITY.md` lists the cases in which it cannot tell.
 
 use super::{
-    Output,
-    doubts::{Doubt, MarkedFor},
-    gossip::{Gossip, SEQUENCES_AHEAD},
-    history::store::{HeldRumor, RumorSource},
-    message::{Answer, Content, Id, Page, Rumor, Stretch, stable_hash},
+    doubts::Doubt,
+    gossip::Gossip,
+    message::{Answer, Content, Id, Page, Rumor, stable_hash},
     push::traffic::RequestKind,
+    store::{HeldRumor, RumorSource},
+    streams::{Delivery, Verdict},
     turn::Turn,
 };
-use crate::{peer_id::PeerId, time::micros};
+use crate::{clock::HybridTime, peer_id::PeerId, time::micros};
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
-    /// Notes that the origin has to be asked about an id.
-    pub(super) fn doubt(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, marked_for: MarkedFor) {
+    /// Notes that the origin has to be asked about an id, under which this node has `taken` a message with that digest.
+    pub(super) fn doubt(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, taken: Option<u64>) {
         if id.origin().is_some_and(|origin| origin != self.me && turn.view.can_ask(origin)) {
             let until = micros(turn.now) + micros(self.config.retained_age);
             let limit = self.config.wanted.max(1);
-            self.traffic_mut().doubts.get_or_insert_default().add(id, Doubt { marked_for, until }, limit);
+            self.traffic_mut().doubts.get_or_insert_default().add(id, Doubt { taken, until }, limit);
         }
     }
 
@@ -37,8 +37,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn doubt_held(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>) {
         let Some(held) = self.store.get(id) else { return };
         match held.source {
-            RumorSource::Relay => self.doubt(turn, id, MarkedFor::Message(held.hash(id))),
-            RumorSource::Regained => self.doubt(turn, id, MarkedFor::Unknown),
+            RumorSource::Relay => self.doubt(turn, id, held.message.digest()),
+            RumorSource::Regained => self.doubt(turn, id, None),
             RumorSource::Own | RumorSource::Verified => {}
         }
     }
@@ -47,35 +47,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(super) fn compare_messages(&mut self, turn: &Turn<'_, P, M>, page: &Page<P>) {
         for id in self.store.differing(page) {
             self.doubt_held(turn, &id);
-        }
-    }
-
-    /// Tells an origin of a number that keeps this node from accepting its rumors, if a peer's page shows one.
-    ///
-    /// A node drops the oldest rumors first. If it has dropped a later one than the last that a peer holds,
-    /// the later one may have been forged, and may have been dropped before the origin heard of it. A peer that has had a gap shows
-    /// the same number in every comparison, so the origin is told only once.
-    pub(super) fn report_used_number(&mut self, turn: &mut Turn<'_, P, M>, page: &Page<P>) {
-        let doubts = self.traffic.as_deref().and_then(|traffic| traffic.doubts.as_deref());
-        let used = page.held.iter().find_map(|stretch| {
-            let Stretch::Numbered { origin, incarnation, last, .. } = *stretch else { return None };
-            let id = |sequence| Id::Numbered { origin, incarnation, sequence };
-            let is_dropped = |id| self.store.get(&id).is_none() && self.seen.is_marked(&id) && !self.lacks_again(&id);
-            if origin == self.me || !is_dropped(id(last)) {
-                return None;
-            }
-            let highest = self.seen.highest(origin, incarnation);
-            let is_current = turn.view.life(origin).is_none_or(|life| life == incarnation);
-            // the origin would not believe a number that is further ahead
-            let reported = id(highest.min(last.saturating_add(SEQUENCES_AHEAD)));
-            let is_news = doubts.is_none_or(|doubts| !doubts.has_reported(&reported));
-            (is_current && is_news && highest > last && is_dropped(id(highest))).then_some(reported)
-        });
-        let Some(id) = used else { return };
-        self.doubt(turn, &id, MarkedFor::Unknown);
-        let limit = self.config.wanted;
-        if let Some(doubts) = self.doubts() {
-            doubts.note_report(&id, limit);
         }
     }
 
@@ -96,7 +67,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 // an origin that was restarted holds only what relays have sent it
                 let real = supplied.filter(|rumor| rumor.hop == 1);
                 let can_settle = real.map_or(supplied.is_some() || !more, |real| {
-                    self.has_room(real.size) && !turn.view.is_over_share(id)
+                    self.has_room(real.size) && !self.is_over_share(turn, id)
                 });
                 if can_settle && let Some(doubt) = self.doubts().and_then(|doubts| doubts.remove(id)) {
                     has_settled = true;
@@ -117,24 +88,18 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Runs and holds the origin's own version of a rumor, if this node had another one.
     fn correct(&mut self, turn: &mut Turn<'_, P, M>, real: &Rumor<P, M>, doubt: Doubt) {
         let id = &real.id;
-        let born = micros(turn.now) - micros(real.age);
-        let hash = stable_hash(id, &real.message);
         let held = self.store.get(id);
-        let is_missed = match doubt.marked_for {
-            // A message without a digest may have been changed by an honest relay, so it may have been run.
-            MarkedFor::Message(had) => had != hash && real.message.digest().is_some(),
-            MarkedFor::Former(stated) => real.former != Some(stated),
-            MarkedFor::Unknown => false,
-        };
-        if !is_missed && held.is_none_or(|held| held.hash(id) == hash) {
+        // A message without a digest may have been changed by an honest relay, so it may have been run.
+        let is_missed = matches!((doubt.taken, real.message.digest()), (Some(taken), Some(digest)) if taken != digest);
+        if !is_missed && held.is_none_or(|held| held.hash(id) == stable_hash(id, &real.message)) {
             return;
         }
         let waiting = held.is_some_and(|held| held.waiting);
-        // the forgery may have moved the cursor of its stream, so only the age counts
-        let claim = self.stay.claim_by_age(born);
-        if is_missed && !self.has_run_under_former_id(turn, real, born) && self.should_run(real, claim) {
-            turn.out.push(Output::Perform { id: id.clone(), message: real.message.clone() });
+        let verdict = self.claim().map(|claim| claim.on_rumor(real.stamp, real.replay, HybridTime::ZERO));
+        if !self.order.replace(id, &real.message) && is_missed && verdict == Some(Verdict::Run) {
+            self.order.push(Delivery::Run(id.clone(), real.message.clone()));
         }
+        let born = micros(turn.now) - micros(real.age);
         self.hold(id, HeldRumor { waiting, ..HeldRumor::new(real.clone(), born, RumorSource::Verified) });
         self.quicken_comparisons(turn);
     }

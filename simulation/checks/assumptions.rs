@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use chinwag_protocol::assumptions::Record;
 
-use crate::{Net, edits::chronicle::Chronicle, records::assumptions::Assumptions};
+use super::history::History;
+use crate::{Net, Skew, records::assumptions::Assumptions, workloads::lies::was_lied_about};
 
 /// Returns whether one of some records can have overflowed by some time, in a life that a node remembered then.
 pub(super) fn has_overflowed(net: &Net, node: usize, records: &[Record], by: Duration) -> bool {
@@ -22,10 +23,15 @@ pub(super) fn has_overflowed(net: &Net, node: usize, records: &[Record], by: Dur
     })
 }
 
-/// Returns whether a node has read its disk with another clock than it had at some time.
-pub(super) fn has_restarted_with_moved_clock(net: &Net, node: usize, since: Duration) -> bool {
-    let chronicle = net.state::<Chronicle>();
-    let has_restarted = |moved: Duration| chronicle.next_start(node, moved.max(since)).is_some();
-    net.remembers(node) < net.life(node)
-        && net.state::<Assumptions>().clock_moves.borrow().iter().any(|(at, of)| *of == node && has_restarted(*at))
+/// Returns whether some clock has been wrong by a time, or a member has lied about the time. Messages carry a fast clock to other nodes.
+pub(super) fn has_wrong_clock(net: &Net, by: Duration) -> bool {
+    (0..net.len()).any(|node| net.skew(node) != Skew::none(node) || was_lied_about(net, node, Duration::ZERO..=by))
+        || net.state::<Assumptions>().clock_moves.borrow().iter().any(|(at, _)| *at <= by)
+}
+
+/// Returns whether clocks have judged a rumor, and one of them was wrong. They judge until the event at the time `first` has reached
+/// the node of the one at `second`. One of the two is the rumor, and the other the entry of its receiver.
+pub(super) fn may_be_misjudged(net: &Net, history: &History, first: Duration, second: Duration) -> bool {
+    let has_spread = history.watched && net.timeline().spread(first, first) <= second;
+    has_wrong_clock(net, second) && !has_spread
 }

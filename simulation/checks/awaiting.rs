@@ -7,21 +7,12 @@ use crate::{
     Net, Overlay, edits::chronicle::Chronicle, machine::slot::NodeState, workloads::lies::has_invented_members,
 };
 
-/// Nodes survey the positions of origins once per retention age, and not more often than this.
-const MIN_SURVEY_INTERVAL: Duration = Duration::from_secs(30);
-
 /// Returns for how long beyond the usual time a member may wait for a rumor, until it reports a gap.
 pub(crate) fn time_for_gaps(net: &Net, history: &History, overlay: Overlay) -> Duration {
-    let is_awaited =
-        may_need_survey(history) || waits_for_told(net, history, overlay) || waits_for_client(net, history);
-    let wait = if is_awaited { net.0.settings.retained_age.max(MIN_SURVEY_INTERVAL) } else { Duration::ZERO };
+    let is_awaited = waits_for_told(net, history, overlay) || waits_for_client(net, history);
+    let wait = if is_awaited { net.0.settings.retained_age } else { Duration::ZERO };
     // a member measures the wait by its own clock, which may run slow
     wait.mul_f64(1.0 + history.drift)
-}
-
-/// Whether a member can lack the last rumors of an origin without having been away. Only its next survey shows them.
-fn may_need_survey(history: &History) -> bool {
-    history.retained.is_some() && !history.told.is_empty()
 }
 
 /// Whether rumors may wait for one that was lost with its origin. On an overlay, most nodes lack the address of the origin, and cannot

@@ -90,10 +90,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "The stay begins when the node's view lists it"
     EntryIsUnknown,
-    /// The node has performed a rumor that was sent a few latencies before its stay began.
+    /// The edit that lists the node was under way when the rumor was sent, so the checks cannot tell which came first.
     ///
-    /// `docs/rumors.md`: "a rumor that was sent up to one request's latency before it"
-    SentJustBeforeEntry,
+    /// `docs/scenarios.md`: "Sometimes the history does not decide whether a node is a member"
+    SentDuringEdit,
     /// The origin was still joining, and has told the sender that it has sent nothing.
     ///
     /// `docs/lifecycle.md`: "A node that is still joining does not answer for a group"
@@ -102,17 +102,17 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "Every call ends at its deadline"
     SendTimedOutInPause,
-    /// The rumor was sent so soon after a newcomer's entry that the drift of the clocks can make it look older.
+    /// A wrong clock has judged the rumor, because the origin and the newcomer had not heard of each other's event.
     ///
-    /// `docs/rumors.md`: "Clocks need only run at about the same rate"
-    WrongClockRate,
+    /// `docs/semantics.md`: "A wrong clock judges the rumor before its origin has heard of the entry"
+    WrongClockJudged,
     /// No member can still hold the rumor. The receiver has reported a gap of that origin, of which the message uses up one unit.
     ///
     /// `docs/semantics.md`: "A member misses a rumor, and reports a gap"
     WithinGap,
-    /// The same, although a member holds the rumor: its origin has ended, and that member was out of reach.
+    /// The same, although another member than the origin holds the rumor. That member was out of reach.
     ///
-    /// `docs/rumors.md`: "the wait also ends when the origin restarts and sends a rumor"
+    /// `docs/rumors.md`: "a holder that is out of reach"
     HolderWasOutOfReach,
     /// The run has gone on for up to the retention age, until the gap had come.
     ///
@@ -122,22 +122,18 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "A message that cannot be delivered or read is logged and"
     Counted,
-    /// The message uses up one unit of `data.skipped`.
+    /// The gap counts messages that a crash has interrupted, of which each uses up one unit of `data.skipped`.
     ///
-    /// `docs/rumors.md`: "A crash can lose the rumors"
-    SkippedInCrash,
+    /// `docs/rumors.md`: "are a gap, although they may have run"
+    GapOfCrash,
     /// The origin is gone without having handed the rumor over, and no member that runs has performed it or a later one.
     ///
     /// `docs/limits.md`: "nobody reports the loss of these rumors"
     HoldersHaveEnded,
-    /// The group has had more origins than its members remember, and one of them has counted that.
+    /// The group has had more streams than its members remember, and later ones have raised the floor above the rumor.
     ///
-    /// `docs/limits.md`: "forgets those that have been quiet longest"
-    OriginWasForgotten,
-    /// The origin itself lacks a rumor that it has sent just before its crash.
-    ///
-    /// `docs/rumors.md`: "omits the rumors that the node itself sent during its last write"
-    OwnRumorInCrash,
+    /// `docs/semantics.md`: "The rumor lies below a floor"
+    BelowFloor,
     /// The sender was killed while the message can have been in its queue.
     ///
     /// `docs/rumors.md`: "its own rumors that still waited to be sent"
@@ -154,22 +150,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/lifecycle.md`: "reports what it could not hand over"
     ReportedByDrain,
-    /// The origin could not tell a newcomer that the rumor predates it.
+    /// The rumors that a newcomer has missed begin before its entry, and nobody holds the first one that it is owed.
     ///
-    /// `docs/rumors.md`: "its gap may also count some from before it entered"
-    UndatedRumor,
-    /// A rumor has passed a lagging link just before the node started, and no member that could date it was in reach.
-    ///
-    /// `docs/rumors.md`: "If no member in reach knows which rumors preceded the restart"
-    PushWasUnderWay,
-    /// The newcomer's clocks disagree on the length of its stay, because its time of day has jumped.
-    ///
-    /// `docs/semantics.md`: "clock was set forward"
-    ClockWasSetForward,
-    /// The node has read its disk after the scenario had moved its clock.
-    ///
-    /// `docs/semantics.md`: "clock was set back while the node was down"
-    ClockWasSetBack,
+    /// `docs/rumors.md`: "its gap also counts the earlier ones"
+    GapSpansEntry,
     /// The node has counted an overflow of the record concerned.
     ///
     /// `docs/limits.md`: "When a record overflows"

@@ -6,22 +6,24 @@ use std::{
     time::Duration,
 };
 
-use chinwag_protocol::{assumptions::Record, bounds::Bounded, call::DEFAULT_DEADLINE, identity::Gid};
+use chinwag_protocol::{assumptions::Record, call::DEFAULT_DEADLINE};
 
-use super::{assumptions::has_overflowed, future::CheckFuture, reports::use_up, stays::Stays, streams::lacking};
+use super::{
+    assumptions::{has_overflowed, has_wrong_clock},
+    future::CheckFuture,
+    reports::use_up,
+    stays::Stays,
+    streams::lacking,
+};
 use crate::{
     Net,
     checks::{
         exemptions::Exemption,
         history::History,
-        timeline::{Fault, MOMENT, ReportedGap},
+        timeline::{MOMENT, ReportedGap},
     },
-    edits::chronicle::Chronicle,
     workloads::{clients::Operation, handlers::Sending, lies::was_lied_about, streams::Streams},
 };
-
-/// Of how many of its rumors an origin remembers the exact time, unless that is bounded further.
-const DATED_RUMORS: usize = 1_024;
 
 /// The messages of one origin, as they concern one node.
 #[derive(Clone, Copy, Default)]
@@ -41,15 +43,18 @@ impl OriginCounts {
             (false, false) => self.earlier += 1,
         }
     }
-
-    const fn total(self) -> u64 {
-        self.missed + self.earlier + self.performed
-    }
 }
 
 /// How many messages a node has reported as gaps in its present life.
 pub(super) fn reported_gaps(net: &Net, node: usize) -> u64 {
     net.node(node).message_failures().iter().filter(|of| of.reason == "gap").map(|of| of.count).sum()
+}
+
+/// How many messages a node has reported as gaps in all lives that it remembers.
+pub(super) fn remembered_gaps(net: &Net, node: usize) -> u64 {
+    let timeline = net.timeline();
+    let former = timeline.losses.range((node, net.remembers(node))..(node, net.life(node)));
+    former.map(|(_, losses)| losses.gaps).sum::<u64>() + reported_gaps(net, node)
 }
 
 /// Finds a node that has reported more missed rumors than it has missed of those that were due to it. None is due that had started before
@@ -93,21 +98,21 @@ impl GapAudit<'_> {
         origins: &[(usize, OriginCounts)],
         gaps: &[&ReportedGap],
     ) -> Result<(), String> {
-        let GapAudit { net, history, node, began } = *self;
+        let GapAudit { net, history, node, .. } = *self;
         let missed: u64 = origins.iter().map(|(_, counts)| counts.missed).sum();
         let mut excess = reported.saturating_sub(missed);
         let last = gaps.last().map_or(net.now(), |gap| gap.at);
+        history.exempts(Exemption::GapOfCrash, use_up(&mut net.skipped(node), &mut excess));
         for &(origin, counts) in origins {
             if excess == 0 {
                 break;
             }
             let mut earlier = counts.earlier;
-            let is_undated = self.is_undated(origin, counts, gaps);
-            history.exempts(Exemption::UndatedRumor, is_undated && use_up(&mut earlier, &mut excess));
-            let has_jumped = net.timeline().was_set_forward(node, began);
-            history.exempts(Exemption::ClockWasSetForward, has_jumped && use_up(&mut earlier, &mut excess));
+            history.exempts(Exemption::GapSpansEntry, counts.missed > 0 && use_up(&mut earlier, &mut excess));
+            history
+                .exempts(Exemption::WrongClockJudged, has_wrong_clock(net, last) && use_up(&mut earlier, &mut excess));
             let mut others = earlier + counts.performed;
-            let is_victim = origin != node && was_lied_about(net, origin, began..=last);
+            let is_victim = origin != node && was_lied_about(net, origin, self.began..=last);
             history.exempts(Exemption::MemberLies, is_victim && use_up(&mut others, &mut excess));
             let is_full = has_overflowed(net, node, &[Record::Origins, Record::DeletedGroups], last);
             history.exempts(Exemption::RecordIsFull, is_full && use_up(&mut others, &mut excess));
@@ -116,39 +121,6 @@ impl GapAudit<'_> {
             return Err(format!("node {node} has reported a gap of {reported} rumors, and has missed {missed}"));
         }
         Ok(())
-    }
-
-    /// Whether an origin may not have told this node which of its rumors precede the stay.
-    fn is_undated(&self, origin: usize, counts: OriginCounts, gaps: &[&ReportedGap]) -> bool {
-        let GapAudit { net, history, node, began } = *self;
-        let timeline = net.timeline();
-        if !timeline.lives.contains_key(&(node, net.life(node))) {
-            let chronicle = net.state::<Chronicle>();
-            // if an origin ends behind a partition, no member can date the rumors that its sockets deliver afterwards
-            let since = chronicle.divided_since(began).unwrap_or(began);
-            return chronicle.has_ended(origin, since) || self.lacks_address_of(origin);
-        }
-        let has_sent_many = counts.total() > net.0.settings.bounds.or(Bounded::Milestones, DATED_RUMORS) as u64;
-        gaps.iter().filter(|gap| gap.origin == net.addr(origin).nid()).any(|gap| {
-            let stay = began..=gap.at;
-            let mut lives = timeline.lives.range((origin, 0)..=(origin, u32::MAX));
-            let has_ended = lives.any(|(_, life)| life.stopping.min(life.ended) <= gap.at && life.ended >= began);
-            let ends = [node, origin];
-            let is_out_of_reach = timeline
-                .faults_among(&ends, gap.at.saturating_sub(DEFAULT_DEADLINE), gap.at)
-                .any(|span| !span.fault.is_absence_of(node) && !matches!(span.fault, Fault::Clock(_) | Fault::NoSeed));
-            // an origin that drops its view of a group keeps only the date of its last rumor
-            let has_lost_group = !Stays::of(net, history, &gap.group).is_member(origin, &stay);
-            has_sent_many || has_ended || is_out_of_reach || has_lost_group
-        })
-    }
-
-    /// Whether an origin is out of reach because this node does not know its address. On an overlay without membership, a node knows only
-    /// its neighbours.
-    fn lacks_address_of(&self, origin: usize) -> bool {
-        let GapAudit { net, history, node, .. } = *self;
-        let nid = net.addr(origin).nid();
-        !history.watched && !net.node(node).view(&Gid::all()).unwrap_or_default().contains(&nid)
     }
 
     fn count_by_origin(&self) -> BTreeMap<usize, OriginCounts> {

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use chinwag_protocol::assumptions::Record;
 
-use super::{assumptions::has_overflowed, stays::Stays};
+use super::{
+    assumptions::{has_overflowed, may_be_misjudged},
+    stays::Stays,
+};
 use crate::{
     Net,
     checks::{
@@ -54,7 +57,9 @@ pub(super) fn excuse_of_gap(
         Some(_) if has_overflowed(net, node, &[Record::Origins, Record::DeletedGroups], gap.at) => {
             Ok(Exemption::RecordIsFull)
         }
-        Some(_) if net.timeline().was_set_forward(node, net.remembers_since(node)) => Ok(Exemption::ClockWasSetForward),
+        Some(_) if may_be_misjudged(net, history, net.remembers_since(node), entry.start) => {
+            Ok(Exemption::WrongClockJudged)
+        }
         Some(_) if was_lied_about(net, entry.process.0, time) => Ok(Exemption::MemberLies),
         Some(holder) => Err(holder.0),
     }

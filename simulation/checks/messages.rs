@@ -7,16 +7,13 @@ use std::{
 
 use chinwag_protocol::call::DEFAULT_DEADLINE;
 
-use super::{
-    assumptions::has_restarted_with_moved_clock, future::CheckFuture, gaps::reported_gaps, reports::use_up,
-    stays::Stays,
-};
+use super::{assumptions::may_be_misjudged, future::CheckFuture, gaps::remembered_gaps, reports::use_up, stays::Stays};
 use crate::{
     Net,
     checks::{
         exemptions::Exemption,
         history::{History, Sent, Told},
-        timeline::{Losses, ProcessId, SPREAD},
+        timeline::{Losses, ProcessId},
     },
     edits::chronicle::Chronicle,
     gid,
@@ -142,7 +139,7 @@ async fn seeing(net: &Net, nodes: Vec<usize>, others: &[usize]) -> Vec<usize> {
 
 /// A message that a node has heard in its present life must reach every node that is connected with it through running
 /// nodes and was in the group when the message was sent. A message that only ended nodes had is lost. A node that remembers an
-/// earlier life runs also what was sent while it was down, except for as many messages as it was running when it crashed.
+/// earlier life runs also what was sent while it was down. The messages that it was running when it crashed are a gap.
 pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
         if history.told.is_empty() {
@@ -159,7 +156,7 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
             net.heard(node).iter().any(|heard| heard.life >= remembers && *heard.message == *message)
         };
         let mut skipped: Vec<u64> = (0..net.len()).map(|node| net.skipped_in_crashes(node)).collect();
-        let mut gaps: Vec<u64> = (0..net.len()).map(|node| reported_gaps(net, node)).collect();
+        let mut gaps: Vec<u64> = (0..net.len()).map(|node| remembered_gaps(net, node)).collect();
         let rumors = history.told.len()
             + history.sent.len()
             + history.ledger.borrow().writes as usize
@@ -198,28 +195,16 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
                             .filter(is_later)
                             .any(|later| has[node].contains(later.message.as_str()));
                     let is_unavailable = with.is_empty() || may_be_dropped;
-                    let is_denied = is_denied_after_restart(net, history, told);
-                    // only the origin itself can state the life that it has taken against a lie
-                    let has_lost_life = was_lied_about(net, told.node, told.at..=told.at)
-                        && net.state::<Chronicle>().has_crashed(told.node, told.at..told.at + SPREAD);
-                    let misjudged = (history.healed + SPREAD).saturating_sub(told.at).mul_f64(history.drift);
                     !history.exempts(Exemption::HoldersHaveEnded, with.is_empty() && !has_gone_on)
-                        && !history.exempts(
-                            Exemption::MemberLies,
-                            has_lost_life
-                                || is_unavailable && was_lied_about(net, told.node, told.at..=history.healed + SPREAD),
-                        )
                         && !history.exempts(Exemption::BeforeEntry, is_newcomer && entered >= told.at)
-                        && !history.exempts(Exemption::WrongClockRate, is_newcomer && entered + misjudged >= told.at)
                         && !history.exempts(Exemption::WithinGap, is_unavailable && use_up(&mut gaps[node], &mut 1))
-                        && !history
-                            .exempts(Exemption::HolderWasOutOfReach, is_denied && use_up(&mut gaps[node], &mut 1))
-                        && !history.exempts(Exemption::SkippedInCrash, use_up(&mut skipped[node], &mut 1))
-                        && !history
-                            .exempts(Exemption::ClockWasSetBack, has_restarted_with_moved_clock(net, node, told.at))
                         && !history.exempts(
-                            Exemption::OwnRumorInCrash,
-                            node == told.node && net.state::<Chronicle>().has_crashed(node, told.at..told.at + SPREAD),
+                            Exemption::GapOfCrash,
+                            gaps[node] > 0 && use_up(&mut skipped[node], &mut 1) && use_up(&mut gaps[node], &mut 1),
+                        )
+                        && !history.exempts(
+                            Exemption::WrongClockJudged,
+                            is_newcomer && may_be_misjudged(net, history, entered, told.at),
                         )
                 });
                 if !without.is_empty()
@@ -238,17 +223,6 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
         }
         None
     })
-}
-
-/// Whether a member can have given a rumor up while its holders were out of reach: the origin's next process has sent another one, or no
-/// membership tells that process from the origin.
-fn is_denied_after_restart(net: &Net, history: &History, told: &Told) -> bool {
-    // a write to a shared value is a rumor, too
-    let has_sent = history.ledger.borrow().writes > 0
-        || history.told.iter().any(|later| later.node == told.node && later.life > told.life);
-    let chronicle = net.state::<Chronicle>();
-    let restart = chronicle.next_start(told.node, told.at);
-    (has_sent || !history.watched) && restart.is_some_and(|restart| chronicle.separates_nodes_after(restart))
 }
 
 /// Finds two messages of one sender to one service that a node has run in another order than they were sent in.

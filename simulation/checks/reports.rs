@@ -14,14 +14,14 @@ pub(super) struct Reports<'a> {
     net: &'a Net,
     history: &'a History,
     gaps: Vec<ReportedGap>,
-    skipped: u64,
+    /// The messages that crashes have interrupted. A gap may count these, whoever retains them.
+    interrupted: u64,
 }
 
 impl<'a> Reports<'a> {
     /// Returns the reports of the lives that a node remembers.
     pub(super) fn of(net: &'a Net, history: &'a History, node: usize) -> Reports<'a> {
-        let reports = Reports::of_past_lives(net, history, node, net.remembers(node)..=net.life(node));
-        Reports { skipped: net.skipped_in_crashes(node), ..reports }
+        Reports::of_past_lives(net, history, node, net.remembers(node)..=net.life(node))
     }
 
     pub(super) fn of_past_lives(
@@ -33,8 +33,8 @@ impl<'a> Reports<'a> {
         let is_theirs = |gap: &&ReportedGap| gap.process.0 == node && lives.contains(&gap.process.1);
         let gaps = net.timeline().gaps.iter().filter(is_theirs).cloned().collect();
         // a node that has departed keeps its count
-        let skipped = if *lives.end() == net.life(node) { net.skipped_in_crashes(node) } else { 0 };
-        Reports { net, history, gaps, skipped }
+        let interrupted = if *lives.end() == net.life(node) { net.skipped_in_crashes(node) } else { 0 };
+        Reports { net, history, gaps, interrupted }
     }
 
     /// Puts missing rumors of an operation into the later gaps of its origin, if the node could not get them then. Returns how many do
@@ -46,13 +46,12 @@ impl<'a> Reports<'a> {
             {
                 self.history.exempts(exemption, use_up(&mut gap.missed, &mut missing));
             }
+            let mut of_crash = gap.missed.min(self.interrupted);
+            let before = missing;
+            self.history.exempts(Exemption::GapOfCrash, use_up(&mut of_crash, &mut missing));
+            gap.missed -= before - missing;
+            self.interrupted -= before - missing;
         }
-        missing
-    }
-
-    /// Sets missing rumors against those that crashes can have skipped. Returns how many do not fit.
-    pub(super) fn take_skipped(&mut self, mut missing: u64) -> u64 {
-        self.history.exempts(Exemption::SkippedInCrash, use_up(&mut self.skipped, &mut missing));
         missing
     }
 

@@ -6,20 +6,26 @@ use std::{
     time::Duration,
 };
 
-use chinwag_protocol::{assumptions::Record, bounds::Bounded, identity::Gid};
+use chinwag_protocol::{bounds::Bounded, identity::Gid};
 
-use super::{assumptions::has_overflowed, future::CheckFuture, reports::Reports, stays::Stays};
+use super::{
+    assumptions::{has_wrong_clock, may_be_misjudged},
+    future::CheckFuture,
+    reports::Reports,
+    stays::Stays,
+};
 use crate::{
     Net,
     checks::{
         exemptions::Exemption,
         history::History,
-        timeline::{Fault, MOMENT, SPREAD, Timeline},
+        timeline::{MOMENT, ProcessId, SPREAD},
     },
     edits::periods::Standing,
     workloads::{
         clients::{Entry, Journal, Operation},
         handlers::Handler,
+        lies::forged_rumors,
     },
 };
 
@@ -35,30 +41,13 @@ pub(super) fn old_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             if entry.what == Operation::Replay || entry.end >= started {
                 return None;
             }
-            let is_exempt = history
-                .exempts(Exemption::SentJustBeforeEntry, started <= entry.end + MOMENT + history.trips())
-                || history.exempts(Exemption::PushWasUnderWay, is_undatable(&timeline, history, entry, node, started))
-                || history.exempts(Exemption::RecordIsFull, has_overflowed(net, node, &[Record::Clocks], heard.at));
+            let is_exempt =
+                history.exempts(Exemption::WrongClockJudged, may_be_misjudged(net, history, entry.end, started));
             (!is_exempt).then(|| {
                 format!("node {node}, which has started at {started:?}, has performed {entry} at {:?}", heard.at)
             })
         })
     })))
-}
-
-/// Whether a lagging link can have made a rumor look younger than a node that `started` later, and no process from before the rumor was in
-/// reach to say otherwise.
-fn is_undatable(timeline: &Timeline, history: &History, entry: &Entry, node: usize, started: Duration) -> bool {
-    let has_lagged = timeline.faults(entry.start, started).any(|span| matches!(span.fault, Fault::Lag(..)));
-    let mut witnesses =
-        timeline.lives.iter().filter(|(_, life)| life.started <= entry.start && life.ended > started + SPREAD);
-    let is_out_of_reach = |witness: usize| {
-        let ends = [node, witness];
-        timeline.faults_among(&ends, started, started + SPREAD).any(|span| !span.fault.is_absence_of(node))
-    };
-    has_lagged
-        && started <= entry.end + timeline.longest_lag + MOMENT + history.trips()
-        && witnesses.all(|((witness, _), _)| is_out_of_reach(*witness))
 }
 
 /// A node runs no rumor that was sent while it was outside the group, unless that has `replay` and the node has entered since.
@@ -78,7 +67,8 @@ pub(super) fn stray_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFutur
                 }
             } else if entry.what != Operation::Replay
                 && stays.was_outside(node, &(entry.start..=entry.end))
-                && !history.exempts(Exemption::SentJustBeforeEntry, !stays.was_outside(node, &(entry.start..=began)))
+                && !history.exempts(Exemption::SentDuringEdit, !stays.was_outside(node, &(entry.start..=began)))
+                && !history.exempts(Exemption::WrongClockJudged, has_wrong_clock(net, heard.at))
                 && !history.exempts(Exemption::StayBeganAsGuest, stays.may_be_guest(node, entry.start))
             {
                 "has entered later"
@@ -145,19 +135,24 @@ fn rumors_in<'a>(journal: &'a Journal, group: &'a Gid) -> impl Iterator<Item = &
         .filter(move |entry| entry.group == *group && (entry.what.is_rumor() || entry.what.is_write()))
 }
 
+/// Returns the process that has sent a rumor, and the service that it calls.
+fn stream_of(entry: &Entry) -> (ProcessId, Option<&'static str>) {
+    (entry.process, entry.what.handler().map(|handler| handler.names().0))
+}
+
 fn is_retained(net: &Net, history: &History, entry: &Entry) -> bool {
     history.retained.is_none() && net.now() < entry.start + net.0.settings.retained_age
 }
 
-/// Whether no member holds the rumors of an operation any more, and the origins of later rumors have displaced its position on some node.
+/// Whether later rumors have had enough streams to raise the floor of a full table above the rumors of an operation.
 pub(super) fn is_forgotten(net: &Net, history: &History, entry: &Entry) -> bool {
+    let settings = &net.0.settings;
+    let Some(past) = settings.bounds.get(Bounded::Origins) else { return false };
     let journal = history.journal.borrow();
-    let later =
-        rumors_in(&journal, &entry.group).filter(|other| other.process != entry.process && other.end >= entry.start);
-    let origins = BTreeSet::from_iter(later.map(|other| other.process));
-    !is_retained(net, history, entry)
-        && origins.len() >= net.0.settings.bounds.or(Bounded::Positions, usize::MAX)
-        && (0..net.len()).any(|node| has_overflowed(net, node, &[Record::Positions], net.now()))
+    let may_be_later = |other: &&Entry| other.end >= entry.start || has_wrong_clock(net, entry.start);
+    let later = journal.entries.iter().filter(|other| other.group == entry.group).filter(may_be_later);
+    let streams = BTreeSet::from_iter(later.map(stream_of));
+    streams.len() + history.told.len() + forged_rumors(net) > usize::from(past) + settings.retained_rumors
 }
 
 /// The rumors of one group.
@@ -179,23 +174,24 @@ impl RumorAudit<'_> {
     }
 
     fn account(&self, node: usize, performed: &BTreeSet<usize>, reports: &mut Reports) -> Result<(), String> {
-        // for each origin, the last rumor that this node has run, and when it sent the first one that this node may lack
+        // the last rumor of each stream that this node has run, and when each origin sent the first one that this node may lack
         let mut last_performed = BTreeMap::new();
         let mut first_lacking = BTreeMap::new();
         for entry in self.rumors() {
             if performed.contains(&entry.number) {
                 if entry.what != Operation::Replay {
-                    last_performed.insert(entry.process, entry);
+                    last_performed.insert(stream_of(entry), entry);
                 }
                 continue;
             }
-            let Some(why) = self.why_owed(node, entry, last_performed.get(&entry.process).copied()) else { continue };
+            let Some(why) = self.why_owed(node, entry, last_performed.get(&stream_of(entry)).copied()) else {
+                continue;
+            };
             let first = *first_lacking.entry(entry.process).or_insert(entry.start);
             if entry.what.is_rumor()
                 && entry.is_acknowledged()
                 && !self.is_exempt(node, entry, first)
                 && reports.take_from_gaps(entry, 1) > 0
-                && reports.take_skipped(1) > 0
             {
                 return Err(format!(
                     "node {node} has not performed {entry}, {why}, {}",
@@ -224,7 +220,6 @@ impl RumorAudit<'_> {
             if previous.is_some_and(|previous| {
                 previous.end < entry.start
                     && self.held[node].contains(&previous.number)
-                    && !self.has_misdated(node, previous)
                     && self.stays.holds(node, node, Standing::In, &(previous.start..=self.net.now()))
             }) {
                 return Some("which follows one that it has performed");
@@ -240,13 +235,6 @@ impl RumorAudit<'_> {
         let exemption = if entered < entry.start { Exemption::StayIsOpen } else { Exemption::BeforeEntry };
         self.history.exempts(exemption, is_checked);
         None
-    }
-
-    /// Whether a node has taken a rumor from before its start for a later one, because it had forgotten the clock of a peer.
-    fn has_misdated(&self, node: usize, rumor: &Entry) -> bool {
-        let RumorAudit { net, history, .. } = *self;
-        rumor.end < net.remembers_since(node)
-            && history.exempts(Exemption::RecordIsFull, has_overflowed(net, node, &[Record::Clocks], net.now()))
     }
 
     /// Iterates over the members that list a node, and have run in the group since before some time.
@@ -265,7 +253,6 @@ impl RumorAudit<'_> {
         let timeline = net.timeline();
         let sender = entry.process.0;
         let origin = &timeline.lives[&entry.process];
-        let is_own_loss = node == sender && origin.was_killed && origin.ended < entry.end + SPREAD;
         let has_run = self.fellows(node, first).any(|other| other == node);
         let was_handed_over = has_run
             && (origin.has_drained && timeline.has_only_drains(first, origin.ended)
@@ -275,15 +262,16 @@ impl RumorAudit<'_> {
         let is_held = is_with_origin
             || was_handed_over
             || self.fellows(node, first).any(|other| self.held[other].contains(&entry.number));
-        history.exempts(Exemption::OwnRumorInCrash, is_own_loss)
-            || history.exempts(Exemption::HoldersHaveEnded, !is_held && !self.is_number_known(node, entry))
-            || history.exempts(Exemption::OriginWasForgotten, is_forgotten(net, history, entry))
+        history.exempts(Exemption::HoldersHaveEnded, !is_held && !self.is_number_known(node, entry))
+            || history.exempts(Exemption::BelowFloor, is_forgotten(net, history, entry))
+            || history
+                .exempts(Exemption::WrongClockJudged, may_be_misjudged(net, history, self.entered[node], entry.start))
     }
 
-    /// Whether a living member has run a rumor, or a later one of its origin.
+    /// Whether a living member has run a rumor, or a later one of its stream.
     fn is_number_known(&self, node: usize, entry: &Entry) -> bool {
         let mut since = self.rumors().filter(|other| {
-            other.process == entry.process && (other.number == entry.number || other.start > entry.end)
+            stream_of(other) == stream_of(entry) && (other.number == entry.number || other.start > entry.end)
         });
         since.any(|other| self.fellows(node, other.start).any(|member| self.held[member].contains(&other.number)))
     }

@@ -257,11 +257,9 @@ impl<'a> StreamAudit<'a> {
         }
         let mut left = reports.take_from_gaps(entry, count(&missing));
         left = counters.take_rumors(node, lives.clone(), left);
-        left = reports.take_skipped(left);
-        // only a position shows the loss of the last messages
+        // only a head shows the loss of the last messages
         let last = self.length - self.reach(node, lives).map_or(0, |reach| reach.end.min(self.length));
-        if left == 0
-            || history.exempts(Exemption::OriginWasForgotten, left <= last.into() && is_forgotten(net, history, entry))
+        if left == 0 || history.exempts(Exemption::BelowFloor, left <= last.into() && is_forgotten(net, history, entry))
         {
             return Ok(());
         }

@@ -99,13 +99,15 @@ pub(crate) struct ReportedGap {
     pub missed: u64,
 }
 
-/// What a process has counted as not run, apart from gaps.
+/// What a process has counted as not run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Losses {
     /// When they were read.
     pub at: Duration,
     pub was_killed: bool,
     pub rumors: u64,
+    /// The messages in its gaps, which no other count includes.
+    pub gaps: u64,
     pub messages: u64,
     /// Whether its drain has said that it could not hand over its messages.
     pub has_kept_some: bool,
@@ -116,6 +118,7 @@ pub(crate) struct Losses {
 impl Losses {
     pub(crate) fn of(node: &NodeHandle, at: Duration) -> Losses {
         let mut failures = node.message_failures();
+        let gaps = failures.iter().filter(|of| of.reason == "gap").map(|of| of.count).sum();
         failures.retain(|failures| !["gap", "failed"].contains(&failures.reason.as_str()));
         let count = |kind: &str| failures.iter().filter(|of| of.kind == kind).map(|of| of.count).sum();
         let unfinished = node.not_handed_over();
@@ -123,6 +126,7 @@ impl Losses {
             at,
             was_killed: false,
             rumors: count("rumor"),
+            gaps,
             messages: count("message"),
             has_kept_some: unfinished.contains_key("gossip"),
             has_left_actors: unfinished.contains_key("running actors"),
@@ -144,24 +148,12 @@ pub(crate) struct Timeline {
     pub sides: Vec<(Duration, Vec<u32>)>,
     /// The longest delay that a lagging link has added.
     pub longest_lag: Duration,
-    /// The offsets that the clock of each node has had, in milliseconds, and since when.
-    offsets: BTreeMap<usize, Vec<(Duration, i64)>>,
     spans: Vec<Span>,
 }
 
 impl Timeline {
     pub(crate) fn new(seeds: Vec<usize>) -> Timeline {
         Timeline { seeds, ..Timeline::default() }
-    }
-
-    pub(crate) fn set_offset(&mut self, now: Duration, node: usize, offset: i64) {
-        self.offsets.entry(node).or_default().push((now, offset));
-    }
-
-    /// Whether the clock of a node was set forward at or after a time.
-    pub(crate) fn was_set_forward(&self, node: usize, since: Duration) -> bool {
-        let offsets = self.offsets.get(&node).map_or(&[][..], Vec::as_slice);
-        offsets.iter().zip(offsets.iter().skip(1)).any(|((_, before), (at, offset))| *at >= since && offset > before)
     }
 
     /// Whether a fault lasts now.

@@ -290,7 +290,7 @@ impl Net {
         }
         loop {
             match events.next().await? {
-                Event::Gap { gid: group, origin, missed } => {
+                Event::Gap { gid: group, origin, missed, .. } => {
                     let gap = ReportedGap { group, process, origin, at: self.now(), missed };
                     self.0.timeline.borrow_mut().gaps.push(gap);
                 }

@@ -42,10 +42,7 @@ impl Outbound {
     pub(crate) fn after(mut self, waited: Duration) -> Outbound {
         match &mut self {
             Outbound::Call(call) => call.context.time_left = call.context.time_left.saturating_sub(waited),
-            Outbound::Request(request, time_left) => {
-                *request = request.after(waited);
-                *time_left = time_left.saturating_sub(waited);
-            }
+            Outbound::Request(_, time_left) => *time_left = time_left.saturating_sub(waited),
         }
         self
     }

@@ -50,7 +50,6 @@ impl RealisticTransport {
     async fn over_link(&self, to: &NodeAddr, outbound: &Outbound, deadline: Instant, manner: Manner) -> OverLink {
         let mut noted = None;
         let mut is_packed = false;
-        let began = Instant::now();
         let sender = self.plain().index;
         let receiver = index(to).unwrap_or(usize::MAX);
         let limits = &self.plain().limits;
@@ -63,13 +62,10 @@ impl RealisticTransport {
             }
             let parcel = match outbound {
                 Outbound::Call(call) => write_call(call, limits),
-                Outbound::Request(request, _) => {
-                    let request = request.after(began.elapsed());
-                    match request.parcel() {
-                        Some(parcel) => Ok(parcel),
-                        None => write_call(&request.call(), limits),
-                    }
-                }
+                Outbound::Request(request, _) => match request.parcel() {
+                    Some(parcel) => Ok(parcel),
+                    None => write_call(&request.call(), limits),
+                },
             };
             parcel.inspect(|parcel: &Parcel| {
                 is_packed = parcel.is_packed;

@@ -432,7 +432,7 @@ spoiled! {
         hear(net, 2, "operation 0");
     };
     a_tiny_bound_alone_excuses_no_old_rumor: "no member performs a rumor from before its start",
-        Scenario { bounds: [(Bounded::Clocks, 2)].into(), ..clients(&["gossip"]) }, async |net, _| {
+        Scenario { bounds: [(Bounded::Origins, 2)].into(), ..clients(&["gossip"]) }, async |net, _| {
             net.restart(1);
             hear(net, 1, "operation 0");
         };

@@ -11,11 +11,12 @@ use std::{
 
 use chinwag_protocol::{
     call::Remote,
+    clock::HybridTime,
     facts::{Changes, Compare, Version},
     group::Member,
     identity::{Gid, NodeAddr},
     peer::{self, Body, Entry, Gossip, Message, Outgoing, Ping, Stated},
-    rumor::{Id, Request, Rumor, Urgency},
+    rumor::{Id, Position, Request, Rumor, Urgency},
     swim::{Claim, Incarnation, Statement, Update},
     value::Value,
 };
@@ -156,7 +157,7 @@ fn body(net: &Net, liar: usize, about: usize, rng: &mut ChaCha8Rng) -> Body {
     let incarnation = Incarnation { life: life(net, about, rng), turn: turn(rng) };
     let id = |rng: &mut ChaCha8Rng| {
         let sequence = if rng.random() { rng.random_range(1..40) } else { 1 << rng.random_range(5..48) };
-        Id::Numbered { origin: victim.key(), incarnation: incarnation.life, sequence }
+        Id::Numbered { origin: victim.key(), token: incarnation.life, sequence }
     };
     let gossip = |gid: Gid, request| Body::Gossip(Gossip { gid, quiet: true, direct: false, request });
     let group = if rng.random() { gid(net.group()) } else { Gid::all() };
@@ -194,13 +195,16 @@ fn body(net: &Net, liar: usize, about: usize, rng: &mut ChaCha8Rng) -> Body {
             let arguments = Value::from(vec![Value::from("sid")]);
             let remote = Remote::new("status", "get");
             let message = Message::new(arguments, remote);
+            let stamp = HybridTime::new(1_000 * life(net, about, rng));
+            let previous = Position { stamp, messages: rng.random_range(0..100), ..Position::default() };
             let rumor = Rumor {
                 id: id(rng),
                 hop: 1,
+                stamp,
+                previous: rng.random::<bool>().then_some(previous),
                 age: Duration::ZERO,
                 urgency: Urgency::Normal,
                 replay: rng.random(),
-                former: None,
                 size: 100.into(),
                 message: message.into(),
             };

@@ -33,10 +33,7 @@ use futures_util::FutureExt as _;
 use lru::LruCache;
 use tokio::time::Instant;
 
-use super::{
-    connection::if_connected_within, identity::check_answer, requests::Requests, resolve::Resolver, slow::SlowClients,
-    users::Users,
-};
+use super::{identity::check_answer, requests::Requests, resolve::Resolver, slow::SlowClients, users::Users};
 use crate::{keys::Keys, tls::Tls};
 
 #[cfg(feature = "tls")]
@@ -45,9 +42,6 @@ use crate::tls::{TlsError, TlsFiles};
 /// Within what time the second call of a tool opens a link, and how many peers are remembered for that. Both are guesses.
 const SOON_AGAIN: Duration = Duration::from_secs(20);
 const MAX_MET: usize = MOST_LINKS;
-
-/// How long a push waits for one connection: a little less than TCP takes to try again, by when the peer may be another process.
-const PUSH_CONNECT_TIMEOUT: Duration = Duration::from_millis(900);
 
 /// Carries calls over links between nodes, or as HTTP requests. It is made on the thread that uses it.
 ///
@@ -318,14 +312,12 @@ impl HttpTransport {
 
     /// Makes a request of gossip or membership. Returns `None` if it has left as a notice.
     async fn tell(self, to: NodeAddr, request: Outgoing, time_left: Duration, manner: Manner) -> Option<peer::Reply> {
-        let began = Instant::now();
-        let deadline = began + time_left;
+        let deadline = Instant::now() + time_left;
         let method = request.request().method();
         let links = self.links();
         let mut held = None;
         if self.is_eager || links.is_usable(&to) {
             let write = || {
-                let request = request.after(began.elapsed());
                 request.parcel().map_or_else(
                     || {
                         let call = request.call();
@@ -355,22 +347,11 @@ impl HttpTransport {
                 Err(why) => return Some(Err(why)),
             }
         }
-        let attempt = async || {
+        let plain = async {
             let context = CallContext::new(deadline.saturating_duration_since(Instant::now()));
-            let call = request.after(began.elapsed()).call().within(context);
+            let call = request.call().within(context);
             let (body, _held) = self.requests.body(&to, &call)?;
             self.request(&to, &call, &body, deadline, request.request().keeps_connection()).await
-        };
-        // the body is written before there is a connection, so a push that has to wait for one is written anew
-        let plain = async {
-            if !request.is_push() {
-                return attempt().await;
-            }
-            loop {
-                if let Some(reply) = if_connected_within(PUSH_CONNECT_TIMEOUT, attempt()).await {
-                    return reply;
-                }
-            }
         };
         Some(method.read_reply(Box::pin(plain).await))
     }

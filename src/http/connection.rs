@@ -15,7 +15,7 @@
 use std::{
     cell::{Cell, RefCell},
     fmt, io,
-    pin::{Pin, pin},
+    pin::Pin,
     rc::Rc,
     task::{Context, Poll, ready},
     time::Duration,
@@ -31,7 +31,7 @@ use chinwag_protocol::{
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
-    time::{Instant, timeout},
+    time::Instant,
 };
 
 use super::identity::Identity;
@@ -46,26 +46,6 @@ const MAX_STREAM_READ: usize = 4 << 10;
 
 tokio::task_local! {
     static EXCHANGE: Exchange;
-    /// Whether the request of the task has a TCP connection.
-    static IS_CONNECTED: Cell<bool>;
-}
-
-/// Makes a request, unless it has no connection within this time.
-pub(super) async fn if_connected_within<T>(time: Duration, request: impl Future<Output = T>) -> Option<T> {
-    let watched = async {
-        let mut request = pin!(request);
-        match timeout(time, &mut request).await {
-            Ok(reply) => Some(reply),
-            Err(_) if IS_CONNECTED.with(Cell::get) => Some(request.await),
-            Err(_) => None,
-        }
-    };
-    IS_CONNECTED.scope(Cell::new(false), watched).await
-}
-
-/// Tells [`if_connected_within`] that there is a connection, on which TLS may have yet to begin.
-pub(super) fn note_connected() {
-    let _ = IS_CONNECTED.try_with(|is_connected| is_connected.set(true));
 }
 
 /// One request and its answer.
@@ -272,7 +252,6 @@ impl AsyncWrite for Socket {
         let _ = EXCHANGE.try_with(|exchange| {
             exchange.0.over.borrow_mut().get_or_insert_with(|| self.state.clone());
         });
-        note_connected();
         Pin::new(&mut self.stream).poll_write(cx, buf)
     }
 

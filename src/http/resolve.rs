@@ -29,8 +29,6 @@ use tokio::{
     time::{Instant, sleep, timeout, timeout_at},
 };
 
-use super::connection::note_connected;
-
 /// How long a connection waits for a lookup if it has an address that worked. A guess: a third of a probe's timeout.
 const PATIENCE: Duration = Duration::from_millis(100);
 
@@ -259,13 +257,12 @@ impl Service<ConnectInfo<Uri>> for Resolver {
         Box::pin(async move {
             // an IPv6 address has brackets in a URL
             if to.hostname().starts_with('[') || to.hostname().parse::<IpAddr>().is_ok() {
-                return tcp.call(to).await.inspect(|_| note_connected());
+                return tcp.call(to).await;
             }
             let host = to.hostname().to_owned();
             let port = to.port();
             let connect = |ip| tcp.call(ConnectInfo::with_addr(to.request().clone(), SocketAddr::new(ip, port)));
             let connection = resolver.follow(&host, connect).await?;
-            note_connected();
             if let Ok(address) = connection.io_ref().peer_addr() {
                 resolver.connected(&host, address.ip());
             }

@@ -21,7 +21,7 @@ use futures_util::{
 };
 use tokio::time::Instant;
 
-use super::{Absence, Accepted, Inbox, InboxItem, METHOD_WAIT};
+use super::{Absence, Accepted, Inbox, InboxItem};
 use crate::{
     cluster::providers::is_unnamed,
     delivery::Pace,
@@ -41,6 +41,9 @@ const RETRY_TIME: Duration = Duration::from_mins(1);
 
 /// The pause before a message is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// The longest such pause if each attempt is stored first. A crash during an attempt turns the rumor into a gap. A guess.
+const MAX_STORED_PAUSE: Duration = Duration::from_secs(1);
 
 /// Messages that have gone into the pipeline together.
 struct Started {
@@ -181,15 +184,15 @@ impl Inbox {
             self.end(&started.message, succeeded, None);
             started.running.truncate(started.running.len().saturating_sub(succeeded));
         }
-        let conclude = |(index, reply)| {
+        let conclude = |(index, reply): (usize, Reply)| {
             let inbox = self.clone();
             let message = started.message.clone();
             let absence = absence.clone();
             let first = FirstAttempt { began: started.began, reply };
             let running = started.running.pop();
+            note_if_refused(running.as_ref(), index, &first.reply);
             async move {
-                let reply = inbox.retry(&message, index, first, retries, &absence, running.as_ref()).await;
-                inbox.end(&message, 1, reply.as_ref().err().map(|why| (index, why)));
+                let reply = inbox.retry_and_end(&message, index, first, retries, &absence, running.as_ref()).await;
                 drop(running);
                 reply
             }
@@ -248,9 +251,27 @@ impl Inbox {
         }
     }
 
+    /// Tries a message again if that may help, and ends it.
+    pub(super) async fn retry_and_end(
+        &self,
+        message: &Rc<Accepted>,
+        index: usize,
+        first: FirstAttempt,
+        retries: Retries,
+        absence: &Absence,
+        running: Option<&RunningMessage>,
+    ) -> Reply {
+        let reply = self.retry(message, index, first, retries, absence, running).await;
+        match &reply {
+            Err(why) if self.is_absent(message, why) => self.end_absent(message, index, why),
+            reply => self.end(message, 1, reply.as_ref().err().map(|why| (index, why))),
+        }
+        reply
+    }
+
     /// Tries a message again for as long as its service is full, or its actor or program may come back.
     /// A node that stops leaves it to its next process instead.
-    pub(super) async fn retry(
+    async fn retry(
         &self,
         message: &Rc<Accepted>,
         index: usize,
@@ -259,24 +280,24 @@ impl Inbox {
         absence: &Absence,
         running: Option<&RunningMessage>,
     ) -> Reply {
-        let leave_if_stopping = |reply: &Reply| match running {
-            Some(running) if reply.as_ref().is_err_and(may_be_taken_later) => running.leave_if_stopping(index),
-            _ => Ok(()),
-        };
         let clock = self.pipeline.state.clock;
         let began = self.pipeline.state.now();
+        let mut pause = RETRY_PAUSE;
         // The refusal is out of date if an earlier message of the same batch has waited for the actor since.
         let mut is_outdated = clock.since(tried) >= RETRY_PAUSE;
         loop {
-            leave_if_stopping(&reply)?;
+            let refused = note_if_refused(running, index, &reply);
+            if let Some(running) = refused {
+                running.leave_if_stopping()?;
+            }
             let should_retry = match &reply {
                 Err(why) if why.is_refused_as(&ErrorKind::Busy) => self.running_time_since(began) < RETRY_TIME,
                 // no other actor ever gets such a name
                 Err(_) if is_unnamed(&message.call.service) => false,
-                Err(why) if is_missing(why) && !self.has_ended() && self.may_come_back(message, why) => {
+                Err(why) if self.is_absent(message, why) => {
                     let since = absence.get().unwrap_or_else(|| self.pipeline.state.now());
                     absence.set(Some(since));
-                    self.running_time_since(since.max(message.added_at)) < METHOD_WAIT
+                    self.awaits_return(message, since)
                 }
                 Err(why) if why.performed() == Performed::No => is_outdated && is_missing(why) && !self.has_ended(),
                 Ok(_) | Err(_) => {
@@ -284,30 +305,57 @@ impl Inbox {
                     false
                 }
             };
-            let Err(why) = &reply else { break };
-            if !should_retry {
-                break;
-            }
-            if absence.get().is_some() && message.rumor_of.is_some() && !message.is_set_aside.get() {
+            if should_retry && absence.get().is_some() && message.rumor_of.is_some() && !message.is_set_aside.get() {
                 self.set_all_aside(self.messages_of(&message.line()));
             }
-            debug_assert_eq!(why.performed(), Performed::No, "a message that may have run is not tried again");
             // the messages of a batch would otherwise pause one after the other, although their actor is back
             let has_paused_already = is_outdated && retries == Retries::InTurn;
-            if !has_paused_already {
-                self.wait(RETRY_PAUSE, pending::<()>()).await;
-                leave_if_stopping(&reply)?;
+            if should_retry && !has_paused_already {
+                self.pause(message, pause, absence, refused).await?;
+                pause = if refused.is_some() { MAX_STORED_PAUSE.min(2 * pause) } else { pause };
             }
+            if let Some(running) = refused {
+                running.resume(index).await?;
+            }
+            let (Err(why), true) = (&reply, should_retry) else { return reply };
+            debug_assert_eq!(why.performed(), Performed::No, "a message that may have run is not tried again");
             is_outdated = false;
             reply = self.attempt(message, index).await;
         }
-        reply
+    }
+
+    /// Waits before the next attempt at a message. That is for `longest` if only an attempt shows whether its service is back.
+    async fn pause(
+        &self,
+        message: &Accepted,
+        longest: Duration,
+        absence: &Absence,
+        refused: Option<&RunningMessage>,
+    ) -> Result<(), CallError> {
+        let is_program = self.program_of(message).is_some();
+        if let Some(running) = refused.filter(|_| absence.get().is_some()) {
+            running.wait_safely();
+        }
+        let end = self.pipeline.state.now() + if is_program { longest } else { RETRY_PAUSE };
+        loop {
+            self.wait(RETRY_PAUSE, pending::<()>()).await;
+            if let Some(running) = refused {
+                running.leave_if_stopping()?;
+            }
+            let is_awaited = absence.get().is_some_and(|since| self.awaits_return(message, since));
+            if self.pipeline.state.now() >= end && !(is_awaited && self.is_gone(message) && !self.has_ended()) {
+                return Ok(());
+            }
+        }
     }
 
     /// Returns whether a message was refused because its actor is gone, or its program is not running.
-    fn may_come_back(&self, message: &Accepted, why: &CallError) -> bool {
+    fn is_absent(&self, message: &Accepted, why: &CallError) -> bool {
         let is_of_program = || self.program_of(message).is_some() && !self.is_for_others(message);
-        self.is_gone(message) || (why.kind == ErrorKind::NoOffer && is_of_program())
+        is_missing(why)
+            && !self.has_ended()
+            && !is_unnamed(&message.call.service)
+            && (self.is_gone(message) || (why.kind == ErrorKind::NoOffer && is_of_program()))
     }
 }
 
@@ -325,6 +373,11 @@ async fn begin_when_room<F: Future>(
     };
     let (begun, _) = select(pin!(receipt.begin(count)), pin!(finish_earlier)).await.factor_first();
     begun
+}
+
+/// Tells the backlog if its service has refused a message with this index for a reason that can pass. Returns the message in that case.
+fn note_if_refused<'a>(running: Option<&'a RunningMessage>, index: usize, reply: &Reply) -> Option<&'a RunningMessage> {
+    running.filter(|_| reply.as_ref().is_err_and(may_be_taken_later)).inspect(|running| running.note_refusal(index))
 }
 
 /// Returns whether a message has not run, for a reason that can be over in the node's next process.

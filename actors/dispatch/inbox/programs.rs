@@ -59,8 +59,8 @@ impl Inbox {
                 queued.report_outcome(reply.clone());
             }
             let first = FirstAttempt { began, reply };
-            last = self.retry(&message, index, first, Retries::InTurn, &program.absence, running.as_ref()).await;
-            self.end(&message, 1, last.as_ref().err().map(|why| (index, why)));
+            last =
+                self.retry_and_end(&message, index, first, Retries::InTurn, &program.absence, running.as_ref()).await;
         }
         queued.release();
         queued.report_outcome(last);

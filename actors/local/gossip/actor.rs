@@ -1,14 +1,16 @@
 //! The actor that drives the gossip of all groups.
 
-use std::{rc::Rc, time::Duration};
+use std::{rc::Rc, sync::Arc, time::Duration};
 
 use actix::{Actor, AsyncContext, Context, Handler};
 use chinwag_protocol::{
+    assumptions::Record,
     call::{CallError, ErrorKind},
-    group::Entry,
+    group::{Entry, GroupConfig},
     identity::{Gid, Nid},
     peer::Shared,
     rumor::{Input, Output, Timer},
+    tenure::Tenure,
 };
 
 use super::{
@@ -79,7 +81,7 @@ impl Gossip {
     }
 
     /// Runs `act` on the state machine of a group and carries out the machine's outputs. Creates the machine if the group
-    /// has none. The result includes the messages that this node now runs.
+    /// has none. The result includes the rumors of reference nodes that this node now runs.
     pub(super) fn drive<T>(
         &self,
         gid: &Gid,
@@ -88,54 +90,45 @@ impl Gossip {
         if let Some(saving) = self.state.saving.as_ref()
             && self.caller.wiring().stage.is_stopping()
         {
-            // what arrives from now on is not run, and must not be stored as if it were
+            // members leave the views from now on, and the next process has to join through them
             saving.freeze();
         }
         let entry = self.state.groups.borrow().entry(gid)?.clone();
         let mut outputs = Vec::new();
         let shared = self.shared.clone();
+        shared.take_steps();
         let mut groups = shared.groups.borrow_mut();
         let tenure = self.state.rosters.borrow().tenure(gid);
         if !groups.contains_key(gid) {
             let options = GossipOptions::of_node(&entry.config, &self.state.settings)?;
-            let lives = self.liveness.lives.clone();
-            let mut group = self.shared.create_group(gid, &self.state, options, lives);
-            group.follow(tenure, &self.state);
+            let mut group = self.shared.create_group(gid, &self.state, options, self.caller.wiring().stage.clone());
             self.state.touch();
             group.input(&entry, &self.state, Input::Start, &mut outputs);
-            if !group.has_entered() {
-                group.input(&entry, &self.state, Input::Enter { through: None }, &mut outputs);
-            }
-            if self.state.returning.is_some() {
-                self.tell_flow(gid, &mut group, &entry, FlowInput::Returned);
-            }
             groups.insert(gid.clone(), group);
         }
         let Some(group) = groups.get_mut(gid) else { return Err(left_group()) };
         let retained = group.retained_bytes();
         group.configure(&entry, &self.state.settings)?;
         group.set_full(self.state.budgets.is_inbox_full() || shared.is_full.get());
-        if group.follow(tenure, &self.state) {
-            self.state.touch();
-        }
+        group.follow(tenure, &self.state);
         if std::mem::take(&mut group.stopped) {
             group.input(&entry, &self.state, Input::Start, &mut outputs);
         }
-        group.adopt_later_life(&self.state);
         let result = act(group, &entry, &self.state, &mut outputs)?;
         if group.needs_fanout(entry.members.len()) {
             self.compute_fanout(gid);
         }
-        if group.adopt_later_life(&self.state) {
-            // Other members have to hear of it before they accept the next messages.
-            self.liveness.life_raised();
+        if group.is_entering && group.machine.is_in_group() && entry.members.len() > 1 {
+            group.input(&entry, &self.state, Input::Enter { through: None }, &mut outputs);
         }
-        let performed = self.carry_out(gid, group, &entry, outputs);
+        self.carry_out(gid, group, &entry, outputs);
+        let mut performed = self.deliver(gid, group, &entry);
         self.poll_flow(gid, group, &entry);
-        for (record, count) in group.take_overflows() {
-            shared.overflows.borrow_mut().add(record, count);
-        }
-        if group.has_changes() {
+        performed.extend(self.deliver(gid, group, &entry));
+        group.raise_clock(&self.state);
+        group.charge_held_back(&self.state);
+        shared.overflows.borrow_mut().add(Record::Origins, group.machine.take_overflows());
+        if group.machine.ledger().has_changes() {
             self.state.touch();
         }
         if group.retained_bytes() > retained || shared.is_full.get() {
@@ -152,15 +145,13 @@ impl Gossip {
         for gid in gids {
             // A group that is put again under this name is another group, which this node did not found.
             self.shared.founded.borrow_mut().retain(|founded| founded != gid);
-            let mut overtakers = Vec::new();
             if let Some(group) = self.shared.groups.borrow_mut().get_mut(gid) {
-                self.end_flow(gid, group);
-                overtakers = group.flow.order().overtakers();
-                if let Some(last) = group.flow.last_milestone() {
-                    self.shared.deleted_groups.borrow_mut().remember_stream(gid.clone(), last);
-                }
+                // the rumors that wait are still run
+                group.follow(Tenure::Removed, &self.state);
+                let entry = Entry { config: Arc::new(GroupConfig::new(gid.clone())), members: Arc::default() };
+                self.deliver(gid, group, &entry);
             }
-            self.shared.delete_group(gid, overtakers, &self.state);
+            self.shared.delete_group(gid, &self.state);
         }
         self.shared.is_full.set(bound_retained(&mut self.shared.groups.borrow_mut(), self.shared.most_bytes));
         self.wake();

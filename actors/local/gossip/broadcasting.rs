@@ -20,7 +20,7 @@ use super::{
     host::{FlowInput, OwnRumor},
     outcomes::not_finished,
     pending::BroadcastReplies,
-    performing::{is_write, to_call},
+    performing::to_call,
 };
 use crate::{
     dispatch::rights::check_rights,
@@ -94,25 +94,20 @@ impl Gossip {
         let own_sid = entry.members.sid_of(&self.state.nid).cloned();
         // the time is taken before the rumor is sent, because peers can have it before this thread continues
         let began = self.state.now();
-        let message = Shared::new(if message.is_news() { message } else { group.placed(message, began) });
+        let message = Shared::new(message);
         let mut outputs = Vec::new();
         let (id, replies) =
             group.broadcast(entry, &self.state, message.clone(), Manner { urgency, replay }, &mut outputs)?;
+        group.raise_clock(&self.state);
         self.carry_out(&gid, group, entry, outputs);
-        if let Some(place) = message.place() {
-            let (_, _, messages) = message.calls();
-            let input = FlowInput::Started {
-                id: id.clone(),
-                place,
-                messages,
-                bytes: message.memory_bytes(),
-                replay,
-                is_write: is_write(&call, letters.as_deref()),
-            };
-            self.tell_flow(&gid, group, entry, input);
+        if !message.is_news() && group.has_streams() {
+            group.flow.note_started(began, message.memory_bytes());
         }
         if let Some(hearing) = Hearing::started(&gid, &id, &message, urgency, began) {
             self.shared.heard.borrow_mut().note(hearing, Way::Started);
+        }
+        if own_sid.is_none() {
+            group.machine.ledger_mut().begin(&id, 0);
         }
         let own_outcome = own_sid.map(|sid| (sid, self.perform_own(&gid, group, id, &message, call, letters)));
         // an error means that the sender no longer waits

@@ -1,34 +1,28 @@
-//! What a node remembers of deleted groups, so that a group that is put again runs no message twice and reuses no
-//! sequence number.
+//! What a node remembers of deleted groups, so that a group that is put again runs no rumor twice, and continues its own streams.
 //!
 //! A deleted group is remembered until its peers hold no rumors of it any more. The memory is bounded: past the bound, the
-//! groups that were deleted first are forgotten early. After that, a new group without a memory refuses rumors that started
-//! before the last forgotten group was deleted, because it may have run them already.
-//!
-//! The end of this node's own stream is kept at any age. A member may have stayed in the group without having had its last rumors.
+//! groups that were deleted first are forgotten early. Forgetting raises a floor, below which no rumor runs in a group that is new to the
+//! node.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
 use chinwag_protocol::{
     bounds::{Bounded, Bounds},
+    clock::HybridTime,
     identity::{Gid, Nid},
-    peer::Shared,
-    rumor::{Gossip, Id, Memory, flow::Milestone},
+    rumor::Ledger,
 };
 
 use crate::limits::load::Fill;
 
 /// The most memory for deleted groups, in bytes. A guess: enough for 10,000 groups with rumors of one node.
-const MAX_BYTES: usize = 4 << 20;
+const MAX_BYTES: usize = 5 << 20;
 
-/// The size of an entry without its [`Memory`], in bytes: the nodes in the map and in the set.
-const ENTRY_BYTES: usize = 240;
-
-/// The most deleted groups in which this node can continue its stream. A guess.
-const MAX_STREAMS: usize = 256;
+/// The size of an entry without its streams, in bytes: the nodes in the map and in the set.
+const ENTRY_BYTES: usize = 300;
 
 /// The deleted groups of one node.
 #[derive(Default)]
@@ -36,14 +30,10 @@ pub(crate) struct DeletedGroups {
     by_group: BTreeMap<Gid, DeletedGroup>,
     by_age: BTreeSet<(Duration, Gid)>,
     bytes: usize,
-    /// The highest sequence that a deleted group's state machine gave to a rumor.
-    sequence: u64,
-    /// The latest deletion time of a group that was forgotten early.
-    forgotten: Option<Duration>,
-    /// The last own rumor in each group, in the order of the deletions.
-    streams: VecDeque<(Gid, Milestone)>,
+    /// The rumors of the groups that were forgotten had lower stamps.
+    floor: HybridTime,
     bounds: Bounds,
-    /// How many groups and streams were forgotten early.
+    /// How many groups were forgotten early.
     overflows: u64,
 }
 
@@ -51,73 +41,61 @@ struct DeletedGroup {
     deleted_at: Duration,
     remember_until: Duration,
     bytes: usize,
-    memory: Memory<Nid>,
-    /// The rumors that were run ahead of missing ones, which must not be replayed after them.
-    overtakers: Vec<Id<Nid>>,
+    ledger: Ledger<Nid>,
 }
 
 impl DeletedGroups {
-    pub(crate) fn within(bounds: Bounds) -> DeletedGroups {
-        DeletedGroups { bounds, ..DeletedGroups::default() }
+    pub(crate) fn new(bounds: Bounds, floor: HybridTime) -> DeletedGroups {
+        DeletedGroups { bounds, floor, ..DeletedGroups::default() }
     }
 
-    /// Remembers what the state machine of a deleted group has seen.
-    pub(crate) fn remember(&mut self, gid: Gid, machine: Gossip<Nid, Shared>, overtakers: Vec<Id<Nid>>, now: Duration) {
-        self.sequence = self.sequence.max(machine.last_sequence());
-        let remember_until = now + machine.memory_lasts();
-        let memory = machine.into_memory();
-        if memory.is_empty() {
+    /// Remembers the ledger of a group that is deleted now, for as long as it `lasts`.
+    pub(crate) fn remember(&mut self, gid: Gid, ledger: Ledger<Nid>, now: Duration, lasts: Duration) {
+        if ledger.is_empty() {
             return;
         }
-        let bytes = memory.bytes() + size_of_val(&overtakers[..]) + gid.as_str().len() + ENTRY_BYTES;
-        self.remove(&gid);
+        let bytes = ledger.bytes() + gid.as_str().len() + ENTRY_BYTES;
+        self.forget(&gid);
         let most = self.bounds.or(Bounded::DeletedGroups, usize::MAX);
         // The newest group is kept whatever its size, which its state machine bounds.
         while self.by_group.len() >= most || self.bytes + bytes > MAX_BYTES {
-            let Some((deleted, first)) = self.by_age.first().cloned() else { break };
-            self.forgotten = self.forgotten.max(Some(deleted));
-            self.remove(&first);
+            let Some((_, first)) = self.by_age.first().cloned() else { break };
+            self.forget(&first);
             self.overflows += 1;
         }
         self.bytes += bytes;
         self.by_age.insert((now, gid.clone()));
-        self.by_group.insert(gid, DeletedGroup { deleted_at: now, remember_until, bytes, memory, overtakers });
+        self.by_group.insert(gid, DeletedGroup { deleted_at: now, remember_until: now + lasts, bytes, ledger });
     }
 
-    /// Remembers the last own rumor in a deleted group.
-    pub(crate) fn remember_stream(&mut self, gid: Gid, last: Milestone) {
-        if self.streams.len() >= self.bounds.or(Bounded::DeletedGroups, MAX_STREAMS) {
-            self.streams.pop_front();
-            self.overflows += 1;
-        }
-        self.streams.push_back((gid, last));
+    /// Takes the ledger of a group that is put again.
+    pub(crate) fn take(&mut self, gid: &Gid) -> Option<Ledger<Nid>> {
+        let removed = self.by_group.remove(gid)?;
+        self.bytes -= removed.bytes;
+        self.by_age.remove(&(removed.deleted_at, gid.clone()));
+        Some(removed.ledger)
     }
 
-    pub(crate) fn take_stream(&mut self, gid: &Gid) -> Option<Milestone> {
-        let place = self.streams.iter().position(|(deleted, _)| deleted == gid)?;
-        self.streams.remove(place).map(|(_, last)| last)
+    /// Returns the ledger of a deleted group, whose last rumors may still be running.
+    pub(crate) fn ledger_mut(&mut self, gid: &Gid) -> Option<&mut Ledger<Nid>> {
+        self.by_group.get_mut(gid).map(|deleted| &mut deleted.ledger)
     }
 
-    pub(crate) fn overtakers(&self, gid: &Gid) -> Vec<Id<Nid>> {
-        self.by_group.get(gid).map(|deleted| deleted.overtakers.clone()).unwrap_or_default()
+    /// Returns the floor of a group that is new to this node.
+    pub(crate) const fn floor(&self) -> HybridTime {
+        self.floor
     }
 
-    /// Returns the state machine of a new group, with the memory of the deleted group of the same name.
-    pub(crate) fn restore(&mut self, gid: &Gid, machine: Gossip<Nid, Shared>) -> Gossip<Nid, Shared> {
-        let machine = machine.numbering_above(self.sequence);
-        match (self.remove(gid), self.forgotten) {
-            (Some(memory), _) => machine.recalling(memory),
-            (None, Some(forgotten)) => machine.refusing_before(forgotten),
-            (None, None) => machine,
-        }
+    /// Notes that the node forgets a group whose rumors had stamps below this one.
+    pub(crate) fn raise_floor(&mut self, floor: HybridTime) {
+        self.floor = self.floor.max(floor);
     }
 
     /// Forgets groups whose peers hold no rumors of them any more.
     pub(crate) fn expire(&mut self, now: Duration) {
         let expired = self.by_group.iter().filter(|(_, group)| group.remember_until <= now);
-        let expired: Vec<Gid> = expired.map(|(gid, _)| gid.clone()).collect();
-        for gid in expired {
-            self.remove(&gid);
+        for gid in Vec::from_iter(expired.map(|(gid, _)| gid.clone())) {
+            self.forget(&gid);
         }
     }
 
@@ -136,106 +114,54 @@ impl DeletedGroups {
         Fill::new(self.bytes, MAX_BYTES.max(largest))
     }
 
-    fn remove(&mut self, gid: &Gid) -> Option<Memory<Nid>> {
-        let removed = self.by_group.remove(gid)?;
-        self.bytes -= removed.bytes;
-        self.by_age.remove(&(removed.deleted_at, gid.clone()));
-        Some(removed.memory)
+    fn forget(&mut self, gid: &Gid) {
+        if let Some(ledger) = self.take(gid) {
+            self.raise_floor(ledger.end());
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use chinwag_protocol::{
         Chance,
-        call::Remote,
         identity::NodeAddr,
-        peer::Message,
-        rumor::{Answer, Context, GossipConfig, Id, Request, Rumor, Urgency},
-        value::Value,
+        rumor::{Context, Gossip},
     };
 
     use super::*;
 
-    const SECOND: Duration = Duration::from_secs(1);
-
-    fn nid(port: u16) -> Nid {
-        NodeAddr::new("127.0.0.1", port).nid()
-    }
-
-    fn gid(number: usize) -> Gid {
+    fn gid(number: u64) -> Gid {
         Gid::new(format!("g{number}")).unwrap()
     }
 
-    fn fresh() -> Gossip<Nid, Shared> {
-        Gossip::new(nid(1), 1, Arc::new(GossipConfig::default()))
-    }
-
-    fn message() -> Shared {
-        Arc::new(Message::new(Value::from(Vec::<Value>::new()), Remote::new("s", "m")))
-    }
-
-    /// Returns a machine's answer to a rumor of node 2 that started at `born`.
-    fn hear(machine: &mut Gossip<Nid, Shared>, sequence: u64, born: Duration, now: Duration) -> Answer<Nid, Shared> {
-        let members = [nid(1), nid(2)];
-        let mut chance = Chance::new(1);
-        let mut context = Context { now, view: &members[..], fanout: 1, chance: &mut chance };
-        let id = Id::Numbered { origin: nid(2), incarnation: 1, sequence };
-        let rumor = Rumor {
-            id,
-            hop: 1,
-            age: now - born,
-            urgency: Urgency::Normal,
-            replay: false,
-            former: None,
-            size: 10.into(),
-            message: message(),
-        };
-        machine.respond(&mut context, Some(nid(2)), Request::Push(rumor), &mut Vec::new())
-    }
-
-    fn speak(machine: &mut Gossip<Nid, Shared>) -> Id<Nid> {
-        let members = [nid(1), nid(2)];
-        let mut chance = Chance::new(1);
-        let mut context = Context { now: SECOND, view: &members[..], fanout: 1, chance: &mut chance };
-        machine.broadcast(&mut context, message(), 10, &mut Vec::new()).unwrap()
+    /// Returns the ledger of a group with one rumor, which was started at this time.
+    fn ledger_at(now: Duration) -> Ledger<Nid> {
+        let members = [NodeAddr::new("127.0.0.1", 1).nid()];
+        let mut machine = Gossip::new(members[0], Default::default());
+        let mut context = Context { now, view: &members[..], fanout: 1, chance: &mut Chance::new(1) };
+        machine.broadcast(&mut context, "news", 10, &mut Vec::new()).unwrap();
+        machine.into_ledger()
     }
 
     #[test]
-    fn a_group_that_is_put_again_continues_its_sequence_and_performs_nothing_twice() {
-        let mut deleted = DeletedGroups::default();
-        let mut first = deleted.restore(&gid(1), fresh());
-        std::assert_matches!(speak(&mut first), Id::Numbered { sequence: 1, .. });
-        std::assert_matches!(speak(&mut first), Id::Numbered { sequence: 2, .. });
-        assert_eq!(hear(&mut first, 7, SECOND, 2 * SECOND), Answer::Fresh);
-        deleted.remember(gid(1), first, Vec::new(), 3 * SECOND);
-        let mut again = deleted.restore(&gid(1), fresh());
-        std::assert_matches!(speak(&mut again), Id::Numbered { sequence: 3, .. });
-        assert_eq!(hear(&mut again, 7, SECOND, 4 * SECOND), Answer::Had);
-        assert_eq!(hear(&mut again, 8, SECOND, 4 * SECOND), Answer::Fresh);
-        assert_eq!(deleted.bytes, 0);
-    }
-
-    #[test]
-    fn the_memory_of_deleted_groups_is_bounded_in_bytes_and_age() {
+    fn the_memory_of_deleted_groups_is_bounded_and_leaves_a_floor_above_what_it_forgets() {
         let mut deleted = DeletedGroups::default();
         let count = 12_000;
         for number in 0..count {
-            let mut machine = deleted.restore(&gid(number), fresh());
-            let now = Duration::from_millis(number as u64);
-            assert_eq!(hear(&mut machine, 1, now, now), Answer::Fresh, "{number}");
-            deleted.remember(gid(number), machine, Vec::new(), now);
+            let now = Duration::from_millis(number);
+            deleted.remember(gid(number), ledger_at(now), now, Duration::from_mins(10));
             assert!(deleted.bytes <= MAX_BYTES, "{} bytes after {number} groups", deleted.bytes);
         }
-        let now = Duration::from_millis(count as u64);
-        assert!(deleted.by_group.len() < count && deleted.by_group.len() > 9_000, "{}", deleted.by_group.len());
-        // Group 0 is forgotten, so rumors that it may have run are refused.
-        let mut first = deleted.restore(&gid(0), fresh());
-        assert_eq!(hear(&mut first, 1, Duration::ZERO, now), Answer::Had);
-        assert_eq!(hear(&mut first, 2, now, now), Answer::Fresh);
-        deleted.expire(now + Duration::from_hours(1));
+        let forgotten = deleted.overflows();
+        assert!((1..3_000).contains(&forgotten), "{forgotten}");
+        assert_eq!(deleted.floor(), ledger_at(Duration::from_millis(forgotten - 1)).end());
+        assert!(deleted.take(&gid(0)).is_none() && deleted.take(&gid(forgotten)).is_some());
+        deleted.expire(Duration::from_hours(1));
         assert_eq!((deleted.by_group.len(), deleted.by_age.len(), deleted.bytes), (0, 0, 0));
+        assert_eq!(
+            (deleted.floor(), deleted.overflows()),
+            (ledger_at(Duration::from_millis(count - 1)).end(), forgotten)
+        );
     }
 }

@@ -10,29 +10,20 @@ impl Handler<Enter> for Gossip {
     type Result = ResponseFuture<()>;
 
     fn handle(&mut self, Enter { gid, through }: Enter, _: &mut Context<Gossip>) -> ResponseFuture<()> {
-        let has_machine = self.shared.groups.borrow().contains_key(&gid);
-        if gid.is_all() && !has_machine && !self.state.settings.membership.on {
-            // Without membership, `all` carries no rumors until a user gossips in it. It is entered then.
-            return Box::pin(async {});
-        }
         let entering = self.drive(&gid, |group, entry, state, out| {
-            let through = through.filter(|through| through.nid() != state.nid).map(|through| {
+            if let Some(through) = through.filter(|through| through.nid() != state.nid && group.is_entering) {
                 let nid = through.nid();
                 group.note_external_sender(nid, through, &entry.members);
-                nid
-            });
-            let entered = group.wait_for_entry();
-            group.input(entry, state, Input::Enter { through }, out);
-            Ok(entered)
+                group.input(entry, state, Input::Enter { through: Some(nid) }, out);
+            }
+            Ok(())
         });
+        if let Err(why) = entering {
+            log::debug!(target: "chinwag::gossip", cause:% = why; "{gid} is not entered: {why}");
+        }
         let saving = self.state.saving.clone();
         Box::pin(async move {
-            match entering {
-                // The receiver fails if the group is deleted meanwhile.
-                Ok((entered, _)) => drop(entered.await),
-                Err(why) => log::debug!(target: "chinwag::gossip", cause:% = why; "{gid} is not entered: {why}"),
-            }
-            // A process that finds no entry in its file enters anew, and takes the rumors since this entry for history.
+            // A process that finds no birth and no stay in its file is a new node, and is not owed the rumors until then.
             if let Some(saving) = saving {
                 saving.saved_unless_hanging().await;
             }

@@ -1,38 +1,53 @@
-//! Drives the [flow](chinwag_protocol::rumor::flow) of each group, which decides when rumors start and are run.
+//! Drives the [flow](chinwag_protocol::rumor::flow) of each group, which decides when rumors start, and when missing ones are given up.
+
+use std::time::Duration;
 
 use actix::{Context, Handler};
 use chinwag_protocol::{
     call::{self, Call, CallError, ErrorKind, Rights},
-    group::{Entry, Group, Member},
+    group::{Entry, Member},
     identity::{Gid, Nid},
-    peer::Method,
-    rumor::{
-        Step,
-        flow::{Question, Reply},
-    },
+    path::Outcome,
+    rumor::flow::{Question, Reply},
 };
 
 use super::{
-    actor::{Gossip, left_group},
+    actor::Gossip,
     broadcasting::too_far_behind,
     group::GroupMachines,
-    host::{FlowInput, FlowOutput, NewRumor, client_of},
-    performing::report_outcome,
+    host::{FlowInput, FlowOutput, client_of},
     questions,
     timers::TimerKind,
 };
 use crate::{
-    cluster::events::Event,
     request::{Request, Response, ready, value},
     runtime::errors::stopping,
-    wiring::messages::Returned,
 };
+
+/// The least time for which an origin waits for the clock of a member. The first rumor of a group whose other members do not exist takes
+/// this long. A guess.
+const MIN_CLOCK_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// A question of a flow that has ended.
+pub(super) struct EndedQuestion {
+    gid: Gid,
+    /// The instance of the group's state machine that has asked.
+    instance: u64,
+    to: Nid,
+    question: Question<Nid>,
+    asked: Duration,
+    /// `None` if the peer has no known address.
+    reply: Option<call::Reply>,
+}
 
 impl Gossip {
     /// Gives the flow of a group an input, and carries out all that follows.
     pub(super) fn drive_flow(&self, gid: &Gid, input: FlowInput) -> Result<(), CallError> {
-        let driven = self.drive(gid, |group, entry, _, _| {
-            self.tell_flow(gid, group, entry, input);
+        let driven = self.drive(gid, |group, entry, state, _| {
+            if matches!(input, FlowInput::Submitted { .. }) {
+                group.read_edits(gid, state);
+            }
+            group.with_flow(entry, &self.inbox, &self.liveness, |flow, context| flow.handle(context, input));
             Ok(())
         });
         driven.map(drop)
@@ -45,14 +60,6 @@ impl Gossip {
         }
     }
 
-    /// Gives the flow an input while its group is being driven.
-    pub(super) fn tell_flow(&self, gid: &Gid, group: &mut GroupMachines, entry: &Entry, input: FlowInput) {
-        let output = group.with_flow(entry, &self.inbox, &self.liveness, |flow, context| flow.handle(context, input));
-        if let Some(output) = output {
-            self.carry_out_for_flow(gid, group, entry, output);
-        }
-    }
-
     /// Carries out all that the flow has to do now.
     pub(super) fn poll_flow(&self, gid: &Gid, group: &mut GroupMachines, entry: &Entry) {
         while let Some(output) = group.with_flow(entry, &self.inbox, &self.liveness, |flow, context| flow.poll(context))
@@ -61,35 +68,13 @@ impl Gossip {
         }
     }
 
-    /// Runs or reports the rumors that wait in a group that is gone.
-    pub(super) fn end_flow(&self, gid: &Gid, group: &mut GroupMachines) {
-        while let Some((origin, step)) = group.next_step_after_stay(self.state.now()) {
-            match step {
-                Step::Perform(rumor) => self.perform_received(gid, group, &Group::default(), rumor),
-                Step::Skip(rumor) => skip(group, rumor),
-                Step::Gap(missed) => self.report_gap(gid, origin, missed),
-            }
-        }
-    }
-
-    fn report_gap(&self, gid: &Gid, origin: Nid, missed: u64) {
-        self.caller.wiring().reports.rumors_missed(gid, &origin.sid(), missed);
-        self.liveness.notify(Event::Gap { gid: gid.clone(), origin, missed });
-    }
-
     fn carry_out_for_flow(&self, gid: &Gid, group: &mut GroupMachines, entry: &Entry, output: FlowOutput) {
         match output {
-            FlowOutput::Perform(rumor) => self.perform_received(gid, group, &entry.members, rumor),
-            FlowOutput::Skip(rumor) => skip(group, rumor),
-            FlowOutput::Gap { origin, missed } => self.report_gap(gid, origin, missed),
-            FlowOutput::Seek(id) => {
+            FlowOutput::Fetch { holder, stream, sequences } => {
                 let mut outputs = Vec::new();
-                group.seek(entry, &self.state, &id, &mut outputs);
-                self.carry_out(gid, group, entry, outputs);
-            }
-            FlowOutput::SeekAmongMembers(id) => {
-                let mut outputs = Vec::new();
-                group.seek_among_members(entry, &self.state, &id, &mut outputs);
+                group.with_machine(entry, &self.state, |machine, context| {
+                    machine.fetch(context, holder, stream, sequences, &mut outputs);
+                });
                 self.carry_out(gid, group, entry, outputs);
             }
             // the sender has not given up, because it runs on this thread
@@ -108,22 +93,51 @@ impl Gossip {
         }
     }
 
-    fn ask(&self, gid: &Gid, group: &GroupMachines, entry: &Entry, to: Nid, question: Question) {
-        let timeout = group.request_timeout(Method::Pull, &self.state);
-        let reply = match group.address_of(&to, &entry.members).or_else(|| self.address_in_cluster(to)) {
-            Some(node) => {
-                questions::ask(&self.state, self.caller.wiring(), Member { nid: to, node }, gid, question, timeout)
-            }
-            None => ready(Err(left_group())),
+    fn ask(&self, gid: &Gid, group: &GroupMachines, entry: &Entry, to: Nid, question: Question<Nid>) {
+        let timeout = match question {
+            Question::Clock => MIN_CLOCK_TIMEOUT.max(self.state.paths.patience(Some(to)).first_answer()),
+            _ => group.request_timeout(),
         };
-        let gid = gid.clone();
-        let instance = group.instance;
-        let asked = self.state.now();
+        // An origin that has failed is asked, too. Only a refused connection shows that it has ended, and is not cut off.
+        let address = group.address_of(&to, &entry.members).or_else(|| self.address_in_cluster(to));
+        let reply = address.or_else(|| self.liveness.last_address(&to)).map(|node| {
+            questions::ask(&self.state, self.caller.wiring(), Member { nid: to, node }, gid, &question, timeout)
+        });
+        let ended = EndedQuestion {
+            gid: gid.clone(),
+            instance: group.instance,
+            to,
+            question,
+            asked: self.state.now(),
+            reply: None,
+        };
         self.shared.questions.borrow_mut().get_or_insert_default().push(Box::pin(async move {
-            let reply = questions::read_reply(question, reply.await);
-            (gid, instance, FlowInput::Answered { from: to, question, asked, reply })
+            match reply {
+                Some(reply) => EndedQuestion { reply: Some(reply.await), ..ended },
+                None => ended,
+            }
         }));
         self.wake();
+    }
+
+    pub(super) fn question_ended(&self, EndedQuestion { gid, instance, to, question, asked, reply }: EndedQuestion) {
+        match (&question, &reply) {
+            (Question::Clock, Some(Ok(answer))) => {
+                if let Some(reading) = questions::read_clock(&answer.clone().into_value()) {
+                    self.state.hybrid_clock.hear_answer(to, asked, reading);
+                }
+            }
+            (Question::Clock, Some(Err(why))) if Outcome::of_error(why) == Outcome::Unsupported => {
+                // a deleted group has no reference nodes
+                let _ = self.drive(&gid, |group, entry, _, _| {
+                    group.note_reference_node(to, &entry.members);
+                    Ok(())
+                });
+            }
+            _ => {}
+        }
+        let reply = reply.map_or(Reply::Silent, |reply| questions::read_reply(&question, reply));
+        self.report_to_flow(&gid, instance, FlowInput::Answered { from: to, question, reply });
     }
 
     fn answer_question(&self, call: Call) -> call::Reply {
@@ -131,33 +145,28 @@ impl Gossip {
             let why = format!("{call} is refused: only nodes of the cluster make this call");
             return Err(CallError::new(ErrorKind::Forbidden, why));
         }
-        let (gid, from, question) = questions::read_question(call)?;
-        // it may not know yet that these rumors are not due to it
-        if matches!(question, Question::Positions { .. }) && self.state.rosters.borrow().has_removed(&gid, &from) {
-            return Err(CallError::new(ErrorKind::UnknownGroup, format!("the sender is no longer a member of {gid}")));
+        if call.method == "clock" {
+            self.state.hybrid_clock.hear(call.arguments.first().and_then(questions::read_clock));
+            return value(self.state.hybrid_clock.reading().to_string());
         }
+        let (gid, from, question) = questions::read_question(call)?;
+        let is_about_asker = !matches!(question, Question::Holds { .. });
         let (reply, _) = self.drive(&gid, |group, entry, state, _| {
-            if matches!(question, Question::Progress { .. }) && !group.is_in_group() {
+            if is_about_asker && !group.machine.is_in_group() {
                 return Err(CallError::new(ErrorKind::UnknownGroup, format!("this node is no member of {gid}")));
             }
             let reply = group
-                .with_flow(entry, &self.inbox, &self.liveness, |flow, context| flow.respond(context, from, question));
+                .with_flow(entry, &self.inbox, &self.liveness, |flow, context| flow.respond(context, from, &question));
             let Reply::Behind(begun) = reply else { return Ok(reply) };
             // a handler that ends is progress, too
             let unfinished = self.inbox.unfinished(client_of(Some(from), &entry.members, state.nid)) as u64;
             Ok(Reply::Behind(begun.wrapping_mul(1 << 16).wrapping_add(unfinished)))
         })?;
-        if matches!(question, Question::Progress { .. }) && self.caller.wiring().stage.is_stopping() {
+        if is_about_asker && self.caller.wiring().stage.is_stopping() {
             return Err(stopping(&"gossip.progress"));
         }
         questions::write_reply(reply)
     }
-}
-
-/// Drops a rumor that a gap has counted.
-fn skip(group: &mut GroupMachines, rumor: NewRumor) {
-    group.reserve(&rumor.id);
-    report_outcome(rumor.outcome, value(()));
 }
 
 impl Handler<Request> for Gossip {
@@ -165,17 +174,5 @@ impl Handler<Request> for Gossip {
 
     fn handle(&mut self, request: Request, _: &mut Context<Gossip>) -> Response {
         Response::Now(self.answer_question(request.call))
-    }
-}
-
-impl Handler<Returned> for Gossip {
-    type Result = ();
-
-    fn handle(&mut self, _: Returned, _: &mut Context<Gossip>) {
-        let gids = Vec::from_iter(self.shared.groups.borrow().keys().cloned());
-        for gid in gids {
-            // a deleted group has missed nothing
-            let _ = self.drive_flow(&gid, FlowInput::Returned);
-        }
     }
 }

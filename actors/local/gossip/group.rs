@@ -9,35 +9,35 @@ use std::{
 };
 
 use chinwag_protocol::{
-    assumptions::Record,
     bounds::{Bounded, Bounds},
-    call::{CallError, ErrorKind},
+    call::{CallError, Client, ErrorKind, Reply},
+    clock::HybridTime,
     durable::Recorder,
     fanout::Fanout,
     group::{Entry, Group, GroupConfig, MAX_MEMBERS},
     identity::{Gid, Nid, NodeAddr},
-    life::LifeLimits,
-    lifecycle::Phase,
-    peer::{Message, Method, Shared},
+    peer::{Method, Shared},
     rumor::{
-        self, Answer, BroadcastError, Context, Handover, Input, Manner, Output, Place, Request, Ring, RingView, View,
-        flow,
+        self, Answer, BroadcastError, Context, Handover, Input, Manner, Output, Request, Ring, RingView, View, flow,
     },
     tenure::Tenure,
 };
 use tokio::sync::oneshot;
 
 use super::{
-    host::{Flow, FlowHost, NewRumor, can_ask, client_of},
-    liveness::{KnownLives, LivenessObserver},
+    host::{Flow, FlowHost, can_ask, client_of},
+    liveness::LivenessObserver,
     options::{FanoutOption, GossipOptions},
     pending::{BroadcastReplies, OwnPush, PendingBroadcast},
     timers::Deadlines,
     zones::GroupZones,
 };
 use crate::{
-    dispatch::inbox::Inbox, limits::load::Fill, settings::Settings, telemetry::metrics::WaitingLine,
-    wiring::state::NodeState,
+    dispatch::inbox::Inbox,
+    limits::{limiter::Permit, load::Fill},
+    settings::Settings,
+    telemetry::metrics::WaitingLine,
+    wiring::{stage::Stage, state::NodeState},
 };
 
 type RumorId = rumor::Id<Nid>;
@@ -58,9 +58,8 @@ const MAX_EXTERNAL_SENDERS: usize = 64;
 
 /// The gossip of one group on this node.
 pub(crate) struct GroupMachines {
-    machine: rumor::Gossip<Nid, Shared>,
-    /// Tells which lives the members state.
-    lives: KnownLives,
+    pub(super) machine: rumor::Gossip<Nid, Shared>,
+    stage: Arc<Stage>,
     options: GossipOptions,
     /// The configuration that `options` was read from.
     config: Arc<GroupConfig>,
@@ -70,26 +69,22 @@ pub(crate) struct GroupMachines {
     computed_for: Option<usize>,
     /// Peers that do not know offers.
     reference_nodes: BTreeSet<Nid>,
-    /// Whether the own rumors of earlier lives are in the file for the next process.
-    has_left_rumors: bool,
-    /// The life of the node when the machine last took it.
-    life: u64,
     /// The addresses of senders that are not members.
     external_senders: BTreeMap<Nid, NodeAddr>,
     max_external_senders: usize,
-    /// The broadcasts whose senders wait, by the life and the sequence of the rumor.
-    broadcasts: BTreeMap<(u64, u64), PendingBroadcast>,
+    /// The broadcasts whose senders wait, by the id of the rumor.
+    broadcasts: BTreeMap<RumorId, PendingBroadcast>,
     pub(super) flow: Flow,
-    /// The place up to which the own rumors are with a member that stays, or in this node's file.
-    pub(super) confirmed: Place,
-    /// Whether the sender of the push that is being answered waits for its result.
-    pub(super) is_outcome_awaited: bool,
-    /// How long that push was under way, at least.
-    pub(super) push_delay: Duration,
+    /// The senders of pushes that wait for the results of rumors which wait for their turn.
+    pub(super) outcomes: BTreeMap<RumorId, oneshot::Sender<Reply>>,
+    /// Held for the rumors that wait for their turn. A node without a data directory runs them before it ends.
+    held_back: Option<(usize, Permit)>,
+    /// The version of the rosters when their edits were last read, and the stamp of the last private one.
+    edits: (Option<u64>, HybridTime),
     pub(super) links: LinkPlan,
     pub(super) zones: GroupZones,
-    /// Resolved when this node has entered the group.
-    entry_waiters: Vec<oneshot::Sender<()>>,
+    /// Whether a stay has begun, and this node has yet to compare with a member.
+    pub(super) is_entering: bool,
     /// Distinguishes this state machine from all others that the node has created.
     pub instance: u64,
     pub(super) deadlines: Deadlines,
@@ -97,12 +92,10 @@ pub(crate) struct GroupMachines {
     pub stopped: bool,
     /// Whether the group has had another member, or another node has taken part in its gossip.
     has_had_peers: bool,
-    /// Whether a stay has begun or ended since the group was last recorded.
-    has_unrecorded_stay: bool,
 }
 
 /// A group as the state machine sees it.
-struct GroupView<'a> {
+pub(super) struct GroupView<'a> {
     group: &'a Group,
     reference_nodes: &'a BTreeSet<Nid>,
     silent: &'a BTreeSet<Nid>,
@@ -111,12 +104,8 @@ struct GroupView<'a> {
     /// Both are read when the machine first needs them.
     linked: OnceCell<Option<Rc<Ring<Nid>>>>,
     zoned: OnceCell<Option<Arc<Ring<Nid>>>>,
-    lives: &'a KnownLives,
-    limits: LifeLimits,
     state: &'a NodeState,
-    flow: &'a Flow,
-    config: &'a rumor::GossipConfig,
-    push_delay: Duration,
+    stage: &'a Stage,
 }
 
 impl View<Nid> for GroupView<'_> {
@@ -155,37 +144,24 @@ impl View<Nid> for GroupView<'_> {
         self.state.transport.stalled_for(&self.group.by_nid(&peer)?.node)
     }
 
-    fn is_joining(&self) -> bool {
-        self.lives.is_joining()
-    }
-
-    fn is_ready(&self) -> bool {
-        self.lives.stage.phase() == Phase::Ready
-    }
-
-    fn push_delay(&self) -> Duration {
-        self.push_delay
-    }
-
-    fn can_hold_back(&self) -> bool {
-        self.flow.order().can_hold_back(self.config)
-    }
-
     fn can_ask(&self, origin: Nid) -> bool {
         can_ask(origin, self.group, self.state)
     }
 
-    fn life(&self, peer: Nid) -> Option<u64> {
-        self.lives.of(&peer)
+    fn clock(&self, _: Duration) -> HybridTime {
+        self.state.hybrid_clock.read()
     }
 
-    fn limits(&self) -> LifeLimits {
-        self.limits
+    fn believes(&self, stamp: HybridTime) -> bool {
+        self.state.hybrid_clock.believes(stamp)
     }
 
-    fn is_over_share(&self, id: &RumorId) -> bool {
-        self.flow.order().refuses(id, self.config)
-            || !self.state.budgets.has_room_in_inbox(client_of(id.origin(), self.group, self.state.nid))
+    fn has_room_for(&self, origin: Option<Nid>) -> bool {
+        self.state.budgets.has_room_in_inbox(client_of(origin, self.group, self.state.nid))
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.stage.is_stopping()
     }
 }
 
@@ -194,14 +170,13 @@ impl GroupMachines {
         instance: u64,
         machine: rumor::Gossip<Nid, Shared>,
         options: GossipOptions,
-        lives: KnownLives,
+        stage: Arc<Stage>,
         bounds: Bounds,
     ) -> GroupMachines {
         GroupMachines {
-            life: machine.incarnation(),
-            has_left_rumors: false,
+            is_entering: machine.stay() > Some(HybridTime::ZERO) || !machine.ledger().is_empty(),
             machine,
-            lives,
+            stage,
             options,
             config: Arc::new(GroupConfig::new(Gid::local())),
             computed_fanout: None,
@@ -210,84 +185,52 @@ impl GroupMachines {
             external_senders: BTreeMap::new(),
             max_external_senders: bounds.or(Bounded::Senders, MAX_EXTERNAL_SENDERS),
             broadcasts: BTreeMap::new(),
-            flow: Flow::within(bounds),
-            confirmed: Place::default(),
-            is_outcome_awaited: false,
-            push_delay: Duration::ZERO,
+            flow: Flow::default(),
+            outcomes: BTreeMap::new(),
+            held_back: None,
+            edits: (None, HybridTime::ZERO),
             links: LinkPlan::default(),
             zones: GroupZones::default(),
-            entry_waiters: Vec::new(),
             instance,
             deadlines: Deadlines::default(),
             stopped: false,
             has_had_peers: false,
-            has_unrecorded_stay: false,
         }
     }
 
-    /// Takes the state machine of a group that was deleted.
-    pub(super) fn into_machine(self) -> rumor::Gossip<Nid, Shared> {
-        self.machine
-    }
-
-    /// Records what this node has seen in the group.
+    /// Records this node's stay in the group, and its ledger.
     pub(super) fn record(&mut self, gid: &Gid, recorder: &mut Recorder) {
-        self.has_unrecorded_stay = false;
-        recorder.gossip(gid, &mut self.machine);
+        recorder.gossip(gid, self.machine.stay(), self.machine.ledger_mut());
     }
 
-    pub(super) fn has_unrecorded_stay(&self) -> bool {
-        self.has_unrecorded_stay
-    }
-
-    /// Begins or ends the stay of this node as its tenure says. Returns whether it has done either.
-    pub(super) fn follow(&mut self, tenure: Tenure, state: &NodeState) -> bool {
-        let has_changed = self.machine.follow(state.now(), tenure, || state.time_of_day().cast_signed());
-        self.has_unrecorded_stay |= has_changed;
-        has_changed
-    }
-
-    /// Returns what becomes of the next rumor that waits, because the group is gone.
-    pub(super) fn next_step_after_stay(&mut self, now: Duration) -> Option<(Nid, rumor::Step<NewRumor>)> {
-        self.flow.next_step_after_stay(now, &self.machine)
-    }
-
-    /// Returns how often the records of origins and of positions have overflowed since the last call.
-    pub(super) fn take_overflows(&mut self) -> [(Record, u64); 2] {
-        [(Record::Origins, self.machine.take_overflows()), (Record::Positions, self.flow.take_overflows())]
-    }
-
-    /// Gives the flow what it needs of a deleted group with the same name.
-    pub(super) fn recall_deleted(&mut self, overtakers: &[RumorId], last_own: Option<flow::Milestone>) {
-        self.flow.recall_overtakers(overtakers, &self.options.config);
-        if let Some(last) = last_own {
-            self.flow.continue_stream(last, &self.machine);
+    /// Begins or ends the stay of this node as its tenure says.
+    pub(super) fn follow(&mut self, tenure: Tenure, state: &NodeState) {
+        if self.machine.follow(tenure, state.hybrid_clock.birth()) {
+            self.is_entering = self.machine.is_in_group();
+            state.touch();
         }
     }
 
-    pub(super) fn postpone(&mut self, id: &RumorId) {
-        self.machine.postpone(id);
+    /// Raises the node's clock above all that it has heard of in this group.
+    pub(super) fn raise_clock(&self, state: &NodeState) {
+        state.hybrid_clock.raise(self.machine.ledger().end().max(self.machine.stay().unwrap_or_default()));
     }
 
-    pub(super) fn reserve(&mut self, id: &RumorId) {
-        self.machine.reserve(id);
-    }
-
-    /// Reserves the rumor `id`, which begins, and records the group if saving is frozen. A node that stops records nothing by itself.
-    pub(super) fn reserve_for_batch(&mut self, gid: &Gid, id: &RumorId, state: &NodeState) {
-        self.reserve(id);
-        if let Some(saving) = state.saving.as_ref().filter(|saving| saving.is_frozen()) {
-            saving.record(|recorder| self.record(gid, recorder));
+    /// Reads the edits of the group before an own rumor starts. The stays that they have begun are owed that rumor.
+    pub(super) fn read_edits(&mut self, gid: &Gid, state: &NodeState) {
+        let rosters = state.rosters.borrow();
+        if self.edits.0 != Some(rosters.version()) {
+            self.edits = (Some(rosters.version()), rosters.last_private_listing(gid));
+            state.hybrid_clock.raise(rosters.last_edit(gid));
         }
     }
 
-    pub(super) fn reserve_all(&mut self) {
-        self.machine.reserve_all();
-    }
-
-    /// Returns whether the node has seen rumors, or its clock was set, since [`record`](Self::record).
-    pub(super) fn has_changes(&self) -> bool {
-        self.machine.has_changes()
+    /// Charges the node for the rumors that wait for their turn, unless its next process can fetch them.
+    pub(super) fn charge_held_back(&mut self, state: &NodeState) {
+        let count = if state.saving.is_none() { self.machine.held_back() } else { 0 };
+        if self.held_back.as_ref().map_or(0, |(charged, _)| *charged) != count {
+            self.held_back = (count > 0).then(|| (count, state.budgets.held_back.charge(Client::NODE, count)));
+        }
     }
 
     pub(super) fn hash(&self, now: Duration) -> u64 {
@@ -298,36 +241,9 @@ impl GroupMachines {
         self.machine.same();
     }
 
-    /// Returns how long a peer may take to answer. An `enter` request has a shorter timeout, because its answer is useless
-    /// once this node has entered, and the machine repeats the request itself.
-    pub(super) fn request_timeout(&self, method: Method, state: &NodeState) -> Duration {
-        match method {
-            Method::Enter => self.options.config.entry_time.max(state.paths.patience(None).timeout()),
-            _ => self.options.request_timeout,
-        }
-    }
-
-    /// Makes the machine and the node both continue in the later of their two lives. Returns whether the node's is later than
-    /// before. If the node has given up a life that was far ahead, the machine follows it.
-    pub(super) fn adopt_later_life(&mut self, state: &NodeState) -> bool {
-        if state.standing.life() == self.life && self.machine.incarnation() == self.life {
-            return false;
-        }
-        if state.standing.life() < self.life {
-            self.machine.lower(state.now(), state.standing.life());
-        }
-        self.machine.raise(state.now(), state.standing.life());
-        let life = self.machine.incarnation();
-        self.life = life;
-        if life > state.standing.life() {
-            log::warn!(
-                target: "chinwag::gossip",
-                "peers know this life of the node or a later one, perhaps because its clock was set back: it continues as life {life}"
-            );
-            state.standing.hear_of_life(life);
-            return true;
-        }
-        false
+    /// Returns how long a peer may take to answer.
+    pub(super) const fn request_timeout(&self) -> Duration {
+        self.options.request_timeout
     }
 
     /// Notes whether this node accepts no further messages to run.
@@ -345,16 +261,6 @@ impl GroupMachines {
         self.machine.release(bytes);
     }
 
-    /// Gives the next rumor of this node its place, unless the group limits how far rumors travel, so that members miss some.
-    pub(super) fn placed(&self, message: Message, now: Duration) -> Message {
-        let config = &self.options.config;
-        let (place, pause) = self.flow.next_place(now, self.machine.incarnation(), config);
-        message
-            .at(config.hop_limit.is_none().then_some(place))
-            .after(pause)
-            .after_replayed(self.flow.last_replayed(now, &self.machine))
-    }
-
     pub(super) fn with_flow<T>(
         &mut self,
         entry: &Entry,
@@ -363,8 +269,8 @@ impl GroupMachines {
         act: impl FnOnce(&mut Flow, &mut flow::Context<'_, Nid, Shared, FlowHost<'_>>) -> T,
     ) -> T {
         let state = &inbox.pipeline.state;
-        let host =
-            FlowHost { entry, state, inbox, liveness, lives: &self.lives, reference_nodes: &self.reference_nodes };
+        let reference_nodes = &self.reference_nodes;
+        let host = FlowHost { entry, state, inbox, liveness, private_edit: self.edits.1, reference_nodes };
         act(&mut self.flow, &mut flow::Context { now: state.now(), gossip: &mut self.machine, host: &host })
     }
 
@@ -395,79 +301,9 @@ impl GroupMachines {
         self.machine.forget_offerer(peer);
     }
 
-    /// Asks the origin of a rumor for it. Returns whether this node lacks the rumor.
-    pub(super) fn seek(
-        &mut self,
-        entry: &Entry,
-        state: &NodeState,
-        id: &RumorId,
-        out: &mut Vec<Output<Nid, Shared>>,
-    ) -> bool {
-        self.with_machine(entry, state, |machine, context| machine.seek(context, id, out))
-    }
-
-    pub(super) fn seek_among_members(
-        &mut self,
-        entry: &Entry,
-        state: &NodeState,
-        id: &RumorId,
-        out: &mut Vec<Output<Nid, Shared>>,
-    ) {
-        self.with_machine(entry, state, |machine, context| machine.seek_among_members(context, id, out));
-    }
-
-    /// Returns the place after the last own rumor, unless that rumor is confirmed or too old.
-    pub(super) fn unconfirmed(&self, now: Duration) -> Option<Place> {
-        self.flow.mark(now, &self.options.config).filter(|mark| *mark != self.confirmed && mark.life == self.life)
-    }
-
     /// Returns whether the group has had other members, and none of them has answered since the last own rumor.
     pub(super) fn is_unheard(&self, now: Duration) -> bool {
-        self.has_had_peers && self.unconfirmed(now).is_some() && !self.flow.is_taken()
-    }
-
-    /// Returns the own rumors that no other member is known to have, each of them once.
-    pub(super) fn take_unconfirmed(&mut self, now: Duration) -> Vec<rumor::Rumor<Nid, Shared>> {
-        let confirmed = self.confirmed;
-        let is_first = !std::mem::replace(&mut self.has_left_rumors, true);
-        let own = self.machine.own_after(now, if confirmed.life == self.life { confirmed.previous } else { 0 });
-        let is_present =
-            |id: &RumorId| matches!(id, RumorId::Numbered { incarnation, .. } if *incarnation == self.life);
-        let own = own.filter(|rumor| rumor.message.place().is_some() && (is_first || is_present(&rumor.id))).collect();
-        self.confirmed = self.unconfirmed(now).unwrap_or(confirmed);
-        own
-    }
-
-    pub(super) fn hold_again(&mut self, now: Duration, rumor: rumor::Rumor<Nid, Shared>) {
-        self.machine.hold_again(now, rumor);
-    }
-
-    pub(super) fn promise(&mut self, now: Duration) {
-        self.machine.promise(now);
-    }
-
-    pub(super) fn is_in_group(&self) -> bool {
-        self.machine.is_in_group()
-    }
-
-    pub(super) fn has_entered(&self) -> bool {
-        self.machine.has_entered()
-    }
-
-    /// Returns a receiver that resolves when this node has entered the group, and fails if the group is deleted first.
-    pub(super) fn wait_for_entry(&mut self) -> oneshot::Receiver<()> {
-        let (sender, receiver) = oneshot::channel();
-        self.entry_waiters.retain(|waiter| !waiter.is_closed());
-        self.entry_waiters.push(sender);
-        receiver
-    }
-
-    /// Notifies everyone that waits for this node to enter the group.
-    pub(super) fn notify_entered(&mut self) {
-        for waiter in self.entry_waiters.drain(..) {
-            // The receiver may have been dropped.
-            let _ = waiter.send(());
-        }
+        self.has_had_peers && self.machine.has_untaken(now)
     }
 
     /// Applies the group's configuration if it has changed.
@@ -498,6 +334,16 @@ impl GroupMachines {
         self.computed_for = Some(members);
     }
 
+    /// Returns whether the own rumors are in streams, so that members are owed them.
+    pub(super) fn has_streams(&self) -> bool {
+        self.options.config.hop_limit.is_none()
+    }
+
+    /// Returns for how long the group retains a rumor.
+    pub(super) fn retained_age(&self) -> Duration {
+        self.options.config.retained_age
+    }
+
     /// Returns whether rumors can spread by arcs. A reference node would get each rumor from several nodes, and may run it twice.
     pub(super) fn has_arcs(&self, members: &Group) -> bool {
         self.options.has_arcs && !self.reference_nodes.iter().any(|nid| members.contains(nid))
@@ -518,7 +364,7 @@ impl GroupMachines {
         }
     }
 
-    fn with_machine<T>(
+    pub(super) fn with_machine<T>(
         &mut self,
         entry: &Entry,
         state: &NodeState,
@@ -528,9 +374,7 @@ impl GroupMachines {
         self.has_had_peers |= members > 1;
         let fanout = self.fanout(members);
         let reference_nodes = &self.reference_nodes;
-        let lives = &self.lives;
         let now = state.now();
-        let limits = lives.limits(now);
         let stalled = state.paths.stalled();
         let none = BTreeSet::new();
         let view = GroupView {
@@ -541,12 +385,8 @@ impl GroupMachines {
             zones: &self.zones,
             linked: OnceCell::new(),
             zoned: OnceCell::new(),
-            lives,
-            limits,
             state,
-            flow: &self.flow,
-            config: &self.options.config,
-            push_delay: self.push_delay,
+            stage: &self.stage,
         };
         state.chance(|chance| {
             let mut context = Context { now, view: &view, fanout, chance };
@@ -597,9 +437,7 @@ impl GroupMachines {
             .with_machine(entry, state, |machine, context| machine.broadcast_as(manner, context, message, size, out));
         let busy = |why: BroadcastError| CallError::new(ErrorKind::Busy, why.to_string());
         let id = started.map_err(busy)?;
-        if let RumorId::Numbered { incarnation, sequence, .. } = id {
-            self.broadcasts.insert((incarnation, sequence), broadcast);
-        }
+        self.broadcasts.insert(id.clone(), broadcast);
         Ok((id, replies))
     }
 
@@ -614,33 +452,24 @@ impl GroupMachines {
     ) -> Option<OwnPush> {
         // a push that makes up for a receipt is no first one
         let Request::Push(rumor) = request else { return None };
-        match &rumor.id {
-            _ if self.machine.awaits_receipt(token) => None,
-            RumorId::Numbered { origin, incarnation, sequence } if *origin == me => {
-                Some(self.broadcasts.get(&(*incarnation, *sequence))?.push_to(members.sid_of(to).cloned(), *sequence))
-            }
-            _ => None,
+        if rumor.id.origin() != Some(me) || self.machine.awaits_receipt(token) {
+            return None;
         }
+        Some(self.broadcasts.get(&rumor.id)?.push_to(members.sid_of(to).cloned(), rumor.id.clone()))
     }
 
     /// Notifies the sender of a rumor that the peers it was sent to first have answered or failed.
     pub(super) fn settle(&mut self, id: &RumorId) {
-        if let RumorId::Numbered { incarnation, sequence, .. } = id
-            && let Some(broadcast) = self.broadcasts.remove(&(*incarnation, *sequence))
-        {
+        if let Some(broadcast) = self.broadcasts.remove(id) {
             broadcast.settle();
         }
     }
 
-    /// Makes the sender of a rumor wait for the replies under the rumor's new id.
-    pub(super) fn reissue(&mut self, from: &RumorId, to: &RumorId) {
-        if let RumorId::Numbered { incarnation, sequence, .. } = from
-            && let RumorId::Numbered { incarnation: new_incarnation, sequence: new_sequence, .. } = to
-            && let Some(broadcast) = self.broadcasts.get(&(*incarnation, *sequence))
-        {
-            let reissued = broadcast.reissue();
-            self.broadcasts.insert((*new_incarnation, *new_sequence), reissued);
-        }
+    /// Returns the receiver of the result of a rumor that is new here. It fails if this node does not run the rumor.
+    pub(super) fn await_outcome(&mut self, id: &RumorId) -> oneshot::Receiver<Reply> {
+        let (sender, receiver) = oneshot::channel();
+        self.outcomes.insert(id.clone(), sender);
+        receiver
     }
 
     /// Takes note of a request's sender. A sender of anything but `recv` is not a reference node.
@@ -679,15 +508,14 @@ impl GroupMachines {
         let own = self.flow.awaited().map(|(member, since)| {
             WaitingLine::new(format!("the own rumors in {gid}"), format!("{} to catch up", member.sid()), now - since)
         });
-        let held_back = self.flow.order().origins().into_iter().filter_map(|origin| {
-            let (_, since) = self.flow.order().missing(origin).filter(|(id, _)| !self.machine.knows(id))?;
-            Some(WaitingLine::new(format!("the rumors of {} in {gid}", origin.sid()), "an earlier one", now - since))
+        let held_back = self.flow.searches().map(|(stream, since)| {
+            WaitingLine::new(format!("the rumors of {} in {gid}", stream.origin.sid()), "an earlier one", now - since)
         });
         own.into_iter().chain(held_back).collect()
     }
 
     /// Returns how full each bounded collection is.
-    pub(crate) fn load(&self, members: usize) -> [(&'static str, Fill); 17] {
+    pub(crate) fn load(&self, members: usize) -> [(&'static str, Fill); 14] {
         let load = self.machine.load();
         let config = &*self.options.config;
         // The machine sends a rumor to all of its peers at once, which can exceed the bound on requests.
@@ -700,20 +528,17 @@ impl GroupMachines {
             ("gossip.retained", Fill::new(load.retained, config.retained_count.max(load.queued).max(1))),
             // Rumors that still have to be sent are held beyond the bound, and a queue takes one of any size.
             ("gossip.retainedBytes", Fill::new(load.retained_bytes, config.retained_bytes.max(2 * largest))),
-            ("gossip.lives", Fill::new(load.lives, config.origins.max(1))),
-            ("gossip.stretches", Fill::new(load.stretches, load.lives.max(1).saturating_mul(config.gaps.max(1)))),
-            ("gossip.opaqueIds", Fill::new(load.opaque_ids, config.opaque_ids.max(1))),
-            ("gossip.earlierLives", Fill::new(load.earlier_lives, config.origins.max(1))),
-            ("gossip.earlierOpaqueIds", Fill::new(load.earlier_opaque, config.opaque_ids.max(1))),
+            // A stream stays while its rumors wait or run.
+            ("gossip.streams", Fill::new(load.streams, config.streams.max(load.streams))),
+            ("gossip.opaqueIds", Fill::new(load.streamless_ids, config.streamless_ids.max(1))),
             ("gossip.wanted", Fill::new(load.wanted, config.wanted.max(1))),
             ("gossip.doubted", Fill::new(load.doubted, config.wanted.max(1))),
             ("gossip.queued", Fill::new(load.queued, config.queue_count.max(1))),
-            ("gossip.heldBack", Fill::new(self.flow.order().waiting(), 2 * config.queue_count.max(1) + config.origins)),
+            ("gossip.heldBack", Fill::new(load.held_back, 2 * config.queue_count.max(1) + config.streams)),
             ("gossip.queuedBytes", Fill::new(load.queued_bytes, 2 * largest)),
             ("gossip.requests", Fill::new(load.requests, requests)),
             ("gossip.ownInFlight", Fill::new(load.own_in_flight, config.own_in_flight.max(1))),
-            // A reissued rumor counts twice until its former pushes are answered.
-            ("gossip.waiting", Fill::new(self.broadcasts.len(), 2 * config.own_in_flight.max(1))),
+            ("gossip.waiting", Fill::new(self.broadcasts.len(), config.own_in_flight.max(1))),
             ("gossip.strangers", Fill::new(self.external_senders.len(), self.max_external_senders)),
             ("gossip.referenceNodes", Fill::new(self.reference_nodes.len(), MAX_MEMBERS)),
         ]

@@ -4,37 +4,25 @@ use std::{collections::BTreeSet, time::Duration};
 
 use chinwag_protocol::{
     PeerId as _,
-    call::{Client, Reply},
+    call::Client,
+    clock::HybridTime,
     group::{Entry, Group},
     identity::{Gid, Nid},
-    life::LifeLimits,
-    peer::Shared,
-    rumor::{Id, Progress, View, flow},
+    lifecycle::Phase,
+    rumor::{Progress, View, flow},
 };
 use tokio::sync::oneshot;
 
-use super::liveness::{KnownLives, LivenessObserver};
+use super::liveness::LivenessObserver;
 use crate::{
     dispatch::inbox::Inbox,
-    limits::limiter::Permit,
     request::ReplyFuture,
     wiring::{messages::Broadcast, state::NodeState},
 };
 
-pub(super) type Flow = flow::Flow<Nid, NewRumor, Box<OwnRumor>>;
-pub(super) type FlowInput = flow::Input<Nid, NewRumor, Box<OwnRumor>>;
-pub(super) type FlowOutput = flow::Output<Nid, NewRumor, Box<OwnRumor>>;
-
-/// A rumor that this node has to run.
-#[derive(Debug)]
-pub(super) struct NewRumor {
-    pub id: Id<Nid>,
-    pub message: Shared,
-    /// Set if its sender waits for the result, as few do.
-    pub outcome: Option<oneshot::Sender<Reply>>,
-    /// Held while an accepted rumor waits for its turn. A node that drains still runs it.
-    pub held_back: Option<Permit>,
-}
+pub(super) type Flow = flow::Flow<Nid, Box<OwnRumor>>;
+pub(super) type FlowInput = flow::Input<Nid, Box<OwnRumor>>;
+pub(super) type FlowOutput = flow::Output<Nid, Box<OwnRumor>>;
 
 /// A rumor of this node that has not started.
 pub(super) struct OwnRumor {
@@ -70,7 +58,7 @@ pub(super) struct FlowHost<'a> {
     pub state: &'a NodeState,
     pub inbox: &'a Inbox,
     pub liveness: &'a LivenessObserver,
-    pub lives: &'a KnownLives,
+    pub private_edit: HybridTime,
     pub reference_nodes: &'a BTreeSet<Nid>,
 }
 
@@ -95,26 +83,30 @@ impl View<Nid> for FlowHost<'_> {
         can_ask(origin, &self.entry.members, self.state)
     }
 
-    fn life(&self, peer: Nid) -> Option<u64> {
-        self.lives.of(&peer)
+    fn clock(&self, _: Duration) -> HybridTime {
+        self.state.hybrid_clock.read()
     }
 
-    fn limits(&self) -> LifeLimits {
-        self.lives.limits(self.state.now())
-    }
-}
-
-impl flow::Host<Nid, NewRumor, Box<OwnRumor>> for FlowHost<'_> {
-    fn is_member(&self, node: Nid) -> bool {
-        self.entry.members.contains(&node)
+    fn believes(&self, stamp: HybridTime) -> bool {
+        self.state.hybrid_clock.believes(stamp)
     }
 
     fn is_stopping(&self) -> bool {
         self.inbox.pipeline.caller.wiring().stage.is_stopping()
     }
+}
 
-    fn has_room_for(&self, origin: Nid) -> bool {
-        self.state.budgets.has_room_in_inbox(client_of(Some(origin), &self.entry.members, self.state.nid))
+impl flow::Host<Nid, Box<OwnRumor>> for FlowHost<'_> {
+    fn is_member(&self, node: Nid) -> bool {
+        self.entry.members.contains(&node)
+    }
+
+    fn is_ready(&self) -> bool {
+        self.inbox.pipeline.caller.wiring().stage.phase() == Phase::Ready
+    }
+
+    fn private_edit(&self) -> HybridTime {
+        self.private_edit
     }
 
     fn own_progress(&self) -> Progress {
@@ -129,37 +121,14 @@ impl flow::Host<Nid, NewRumor, Box<OwnRumor>> for FlowHost<'_> {
         self.state.settings.stall_time
     }
 
-    fn forget_after(&self) -> Duration {
-        self.state.settings.membership.detection.forget_after
-    }
-
-    fn has_ended(&self, node: Nid, life: u64) -> bool {
-        self.liveness.has_ended(&node, life)
-    }
-
-    fn detects_failures(&self) -> bool {
-        self.state.settings.membership.on
-    }
-
     fn has_left(&self, node: Nid) -> bool {
         self.liveness.has_left(&node)
-    }
-
-    fn has_left_cluster(&self) -> bool {
-        self.liveness.has_left_cluster()
     }
 
     fn misses_another(&self, origin: Nid, since: Duration) -> bool {
         let stalled = self.state.paths.stalled();
         stalled.is_some_and(|stalled| stalled.iter().any(|nid| *nid != origin && self.is_member(*nid)))
             || self.liveness.misses_another(&origin, since)
-    }
-
-    fn promise(&self, rumor: &mut NewRumor) {
-        // with a folder, the next process runs it
-        if self.state.saving.is_none() {
-            rumor.held_back = Some(self.state.budgets.held_back.charge(Client::NODE, 1));
-        }
     }
 
     fn is_abandoned(&self, rumor: &Box<OwnRumor>) -> bool {

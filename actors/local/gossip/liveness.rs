@@ -10,68 +10,31 @@ use std::{cell::Ref, sync::Arc, time::Duration};
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::{Gid, Nid, NodeAddr},
-    life::LifeLimits,
     peer,
     swim::{Input, Relation, Statement, Status},
 };
 use futures_util::FutureExt as _;
 
 use crate::{
-    cluster::events::Event,
     local::membership::{MembershipState, PublishedMembership, wire},
     runtime::task::spawn,
     wiring::{
         addresses::MembershipAddress,
         messages::{Inputs, Observed},
-        stage::Stage,
-        standing::OwnStanding,
         state::NodeState,
     },
 };
 
-/// What membership knows of the lives of nodes, for gossip, whose messages are numbered by life.
-#[derive(Clone)]
-pub(crate) struct KnownLives {
-    pub membership: Option<PublishedMembership>,
-    pub standing: Arc<OwnStanding>,
-    pub stage: Arc<Stage>,
-    /// The life with which this process began.
-    pub born: u64,
-}
-
-impl KnownLives {
-    /// Returns whether this node starts, and has yet to reach its seeds.
-    pub(crate) fn is_joining(&self) -> bool {
-        self.standing.is_joining(&self.stage)
-    }
-
-    /// Returns which lives of other nodes this node accepts. Without membership, nothing shows whether its clock is right, so
-    /// it accepts all.
-    pub(crate) fn limits(&self, now: Duration) -> LifeLimits {
-        match &self.membership {
-            Some(membership) => membership.borrow().swim().life_limits(now),
-            None => LifeLimits { born: self.born, ..LifeLimits::default() },
-        }
-    }
-
-    /// Returns the life that a member states.
-    pub(crate) fn of(&self, peer: &Nid) -> Option<u64> {
-        let membership = self.membership.as_ref()?.borrow();
-        let incarnation = membership.swim().remembered_incarnation(peer)?;
-        (!incarnation.is_passive()).then_some(incarnation.life)
-    }
-}
-
 /// Reports signs of life to the membership actor. Does nothing if membership is off.
 #[derive(Clone)]
 pub(crate) struct LivenessObserver {
-    pub lives: KnownLives,
+    pub membership: Option<PublishedMembership>,
     pub address: Option<Arc<dyn MembershipAddress>>,
 }
 
 impl LivenessObserver {
     fn read(&self) -> Option<Ref<'_, MembershipState>> {
-        self.lives.membership.as_ref().map(|membership| membership.borrow())
+        self.membership.as_ref().map(|membership| membership.borrow())
     }
 
     fn report(&self, observed: Observed) {
@@ -84,16 +47,6 @@ impl LivenessObserver {
     /// Returns what this node states about itself.
     pub(super) fn statement(&self) -> Statement {
         self.read().map(|membership| Statement { view: 0, ..membership.swim().statement() }).unwrap_or_default()
-    }
-
-    /// Tells the subscribers of an event of gossip.
-    pub(super) fn notify(&self, event: Event) {
-        self.report(Observed::Event(event));
-    }
-
-    /// Makes membership state the later life that gossip has taken.
-    pub(super) fn life_raised(&self) {
-        self.report(Observed::Inputs(Inputs::of([])));
     }
 
     /// Checks that a request does not come from another cluster, as far as its sender states one.
@@ -141,37 +94,9 @@ impl LivenessObserver {
         Ok(())
     }
 
-    /// Returns whether a peer has been declared dead since it has stated this incarnation, or has a later one.
-    pub(super) fn is_outdated(&self, peer: &Nid, stated: Statement) -> bool {
-        self.read().is_some_and(|membership| {
-            let known = membership.swim().incarnation_of(peer);
-            let has_failed = membership.swim().status(peer) == Some(Status::Failed);
-            known.is_some_and(|known| known > stated.incarnation || known == stated.incarnation && has_failed)
-        })
-    }
-
-    /// Returns whether what this node reads now may have waited in a socket during a long pause of its process.
-    pub(super) fn follows_long_pause(&self, state: &NodeState) -> bool {
-        let next_timer = self.read().and_then(|membership| membership.next_timer());
-        state.paths.follows_long_pause(state.now(), next_timer)
-    }
-
-    /// Returns whether the membership takes this life of a peer to be over.
-    pub(super) fn has_ended(&self, peer: &Nid, life: u64) -> bool {
-        self.read().is_some_and(|membership| {
-            matches!(membership.swim().status(peer), Some(Status::Failed | Status::Left))
-                || membership.swim().incarnation_of(peer).is_some_and(|known| known.life > life)
-        })
-    }
-
     /// Returns whether a peer has said farewell.
     pub(super) fn has_left(&self, peer: &Nid) -> bool {
         self.read().is_some_and(|membership| membership.swim().status(peer) == Some(Status::Left))
-    }
-
-    /// Returns whether this node has said farewell, and has not rejoined.
-    pub(super) fn has_left_cluster(&self) -> bool {
-        self.read().is_some_and(|membership| membership.swim().has_left())
     }
 
     /// Returns the address of a peer that has failed.

@@ -4,8 +4,8 @@
 //! | method | answers | error |
 //! |---|---|---|
 //! | `recv({message, remote, mid, gid, …})` | the answer of the rumor's method | already received |
-//! | `progress`, `positions` | used between chinwag nodes, see `questions.rs` | |
-//! | `offer`, `pull`, `compare`, `enter` | used between chinwag nodes, see [`peer`](chinwag_protocol::peer) | |
+//! | `progress`, `holds`, `clock` | used between chinwag nodes, see `questions.rs` | |
+//! | `offer`, `pull`, `compare` | used between chinwag nodes, see [`peer`](chinwag_protocol::peer) | |
 //!
 //! ```text
 //! group gossip.send     -> Broadcast        -> the group's state machine -> requests to peers
@@ -13,8 +13,8 @@
 //! a peer answers        -> SentRequest, Reply -> the group's state machine
 //! ```
 //!
-//! Each group also has a *flow* (`flow.rs`), a second state machine. It decides when a rumor of this node may start, and puts the rumors
-//! of other nodes in order.
+//! Each group also has a *flow* (`flow.rs`), a second state machine. It decides when a rumor of this node may start, and when the node
+//! gives up a missing rumor of another one.
 //!
 //! A group's state machine is created when the group is put, when this node first gossips in it, or soon after the group
 //! has this node and another member. The last case matters in overlays where a node that lacks a rumor has to ask for it, because the
@@ -33,9 +33,8 @@
 //! # Entering
 //!
 //! A node runs the rumors that are started during its *stay* in a group. The rosters say when that begins and ends, and the state
-//! machine reads them before each input. A newcomer also asks a few members which rumors the group has had. `groups.put` and
-//! joining wait for that (`Enter`) for at most a second. A node that was started with a group, as in a simulation, has been in it from the
-//! beginning.
+//! machine reads them before each input. `groups.put` and joining wait until a data directory has the stay (`Enter`). A node that was
+//! started with a group, as in a simulation, has been in it from the beginning.
 
 mod actor;
 mod broadcasting;
@@ -64,11 +63,6 @@ mod zones;
 
 pub(crate) use self::actor::Gossip;
 pub(crate) use self::{
-    fanout::compute_fanout,
-    heard::Heard,
-    liveness::{KnownLives, LivenessObserver},
-    options::GossipOptions,
-    part::GossipPart,
-    receiving::METHODS,
-    state::{FormerGossip, GossipState},
+    fanout::compute_fanout, heard::Heard, liveness::LivenessObserver, options::GossipOptions, part::GossipPart,
+    receiving::METHODS, state::GossipState,
 };

@@ -39,6 +39,9 @@ pub(crate) struct GossipOptions {
 /// within that deadline.
 const REQUEST_TIMEOUT: f64 = 2_000.0;
 
+/// How many streams a node remembers in a group, beside one for each rumor that it may retain. A guess.
+const MAX_PAST_STREAMS: usize = 4_096;
+
 /// How many peers a new rumor is sent to first.
 #[derive(Clone, Debug)]
 pub(crate) enum FanoutOption {
@@ -62,10 +65,8 @@ impl GossipOptions {
         config.retained_count = settings.retained_rumors.max(1);
         config.retained_bytes = settings.retained_bytes;
         config.retained_age = settings.retained_age.max(config.tick);
-        config.past_origins = settings.bounds.or(Bounded::Origins, config.origins);
-        // a node that forgot the origin of a retained rumor would fetch that rumor again and again
-        config.origins = config.past_origins.saturating_add(config.retained_count);
-        config.lives = settings.bounds.or(Bounded::Lives, config.lives);
+        // a node that forgot the stream of a retained rumor would fetch that rumor again and again
+        config.streams = settings.bounds.or(Bounded::Origins, MAX_PAST_STREAMS).saturating_add(config.retained_count);
         GossipOptions::over(group, config)
     }
 

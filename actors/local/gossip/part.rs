@@ -2,7 +2,7 @@
 //!
 //! | | ends when |
 //! |---|---|
-//! | catching up | the node has entered each of its groups |
+//! | catching up | the node has a stay in each of its groups, and its data directory has these |
 //! | handing over | in each group, a member that does not drain says that it has the rumors of this node |
 //! | handing over for the last time | the inbox is empty, too; a node with a folder that stops waits only for the rumors that it has begun |
 
@@ -13,9 +13,8 @@ use chinwag_protocol::{
     group::Member,
     identity::{Gid, Nid},
     path::Outcome,
-    peer::Method,
     routing::DRAINING,
-    rumor::{Place, flow::Question},
+    rumor::{Head, flow::Question},
 };
 use futures_util::future::{join_all, select_all};
 use rand::RngExt as _;
@@ -51,19 +50,17 @@ struct Confirmations {
 
 impl Part for GossipPart {
     async fn catch_up(&self, progress: &Progress) {
+        self.state.hybrid_clock.be_born();
         let gids: Vec<Gid> = {
             let groups = self.state.groups.borrow();
             let founded = self.state.founded.borrow();
             let own = groups.listing(&self.state.nid).map(|(gid, _)| gid).filter(|gid| !gid.is_all()).cloned();
             own.chain([Gid::all()]).filter(|gid| !founded.contains(gid)).collect()
         };
-        progress.waits_for("members to tell which rumors its groups have had");
+        progress.waits_for("its disk to take its entry into its groups");
         let enter = async |gid: &Gid| {
             // if the actor panics, its replacement enters the group
             let _ = self.wiring.actors.gossip.deliver(Enter { gid: gid.clone(), through: None }).await;
-            if let Some(group) = self.gossip.groups.borrow_mut().get_mut(gid) {
-                group.promise(self.state.now());
-            }
         };
         join_all(gids.iter().map(enter)).await;
     }
@@ -119,28 +116,30 @@ impl Part for GossipPart {
 impl GossipPart {
     /// Waits until the rumors that this node has started so far are with other members.
     async fn hand_over_own(&self, progress: &Progress) {
-        let open: Vec<(Gid, Place, Duration)> = {
-            let groups = self.gossip.groups.borrow();
-            let now = self.state.now();
-            let open = groups.iter().filter_map(|(gid, group)| {
-                Some((gid.clone(), group.unconfirmed(now)?, group.request_timeout(Method::Pull, &self.state)))
-            });
-            open.collect()
-        };
-        for (gid, mark, timeout) in open {
+        let open = Vec::from_iter(self.gossip.groups.borrow().iter().filter_map(|(gid, group)| {
+            let heads = group.machine.unconfirmed_heads(self.state.now());
+            (!heads.is_empty()).then(|| (gid.clone(), heads, group.request_timeout()))
+        }));
+        for (gid, heads, timeout) in open {
             progress.waits_for(format!("another member of {gid} to take the rumors that this node has sent"));
             let asking = RefCell::default();
-            let askers = (0..MAX_CONCURRENT_CALLS).map(|_| Box::pin(self.ask_members(&gid, mark, timeout, &asking)));
+            let askers = (0..MAX_CONCURRENT_CALLS).map(|_| Box::pin(self.ask_members(&gid, &heads, timeout, &asking)));
             if select_all(askers).await.0
                 && let Some(group) = self.gossip.groups.borrow_mut().get_mut(&gid)
             {
-                group.confirmed = mark;
+                group.machine.confirm(&heads);
             }
         }
     }
 
-    /// Asks one member after another. Returns true once one has all own rumors before `mark`, and false if none is left that could.
-    async fn ask_members(&self, gid: &Gid, mark: Place, timeout: Duration, asking: &RefCell<Confirmations>) -> bool {
+    /// Asks one member after another. Returns true once one has the own rumors up to these heads, and false if none is left that could.
+    async fn ask_members(
+        &self,
+        gid: &Gid,
+        heads: &[Head<Nid>],
+        timeout: Duration,
+        asking: &RefCell<Confirmations>,
+    ) -> bool {
         loop {
             // the membership never removes an address that has answered nobody
             let unheard = Caller::new(self.wiring.clone()).unreachable().await;
@@ -148,9 +147,8 @@ impl GossipPart {
             let member = self.next_member(gid, &asking.borrow());
             if let Some(member @ Member { nid, .. }) = member {
                 asking.borrow_mut().open.insert(nid);
-                // without an age, a newcomer fetches the rumors, too, and holds them for others
-                let question = Question::Progress { mark, age: Duration::ZERO };
-                let cannot_hold = match ask(&self.state, &self.wiring, member, gid, question, timeout).await {
+                let question = Question::Custody(heads.into());
+                let cannot_hold = match ask(&self.state, &self.wiring, member, gid, &question, timeout).await {
                     Ok(answer) if answer.clone().into_value().as_f64().is_none() => return true,
                     Ok(_) => false,
                     // membership finds out whether the member has ended, or only the link is cut

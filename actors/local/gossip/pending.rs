@@ -31,8 +31,8 @@ pub(crate) struct SentRequest {
     pub at: Duration,
     /// Set if the request pushes one of this node's own rumors whose sender waits for replies.
     pub own_push: Option<OwnPush>,
-    /// Set if the request asks an origin for the rumor that its later ones wait for.
-    pub missing: Option<Box<Id<Nid>>>,
+    /// Whether it is the first request of this node's stay.
+    pub is_entry: bool,
     /// False if a third member may bring the answer.
     pub is_direct: bool,
 }
@@ -120,19 +120,9 @@ impl PendingBroadcast {
         }
     }
 
-    /// Returns this broadcast under another rumor id. Replies to the former pushes still count, but only the new id settles it.
-    pub(super) fn reissue(&self) -> PendingBroadcast {
-        let shared = BroadcastState {
-            replies: self.0.replies.clone(),
-            settle: Cell::new(self.0.settle.take()),
-            needs_one: self.0.needs_one,
-        };
-        PendingBroadcast(Rc::new(shared))
-    }
-
     /// A push of the broadcast's rumor to a peer. `sid` is `None` if the peer is not a member.
-    pub(super) fn push_to(&self, sid: Option<Sid>, sequence: u64) -> OwnPush {
-        OwnPush { broadcast: self.clone(), sid, sequence }
+    pub(super) fn push_to(&self, sid: Option<Sid>, id: Id<Nid>) -> OwnPush {
+        OwnPush { broadcast: self.clone(), sid, id }
     }
 }
 
@@ -140,8 +130,7 @@ impl PendingBroadcast {
 pub(crate) struct OwnPush {
     broadcast: PendingBroadcast,
     sid: Option<Sid>,
-    /// The sequence of the rumor.
-    pub sequence: u64,
+    pub id: Id<Nid>,
 }
 
 impl OwnPush {
@@ -153,8 +142,6 @@ impl OwnPush {
             Ok(_) => Ok(Value::Null),
             Err(error) => match peer::answer_of_failure(Method::Recv, error) {
                 Some(Answer::Had) => Ok(Value::Null),
-                // The rumor is sent again under another id, and the reply to that push counts.
-                Some(Answer::Stale { .. }) => return,
                 _ => Err(error.clone()),
             },
         };

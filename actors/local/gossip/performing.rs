@@ -1,19 +1,17 @@
 //! Puts the rumors that this node has to run into its [inbox](crate::dispatch::inbox).
 //!
-//! A node with a folder for its state stores a rumor as seen just before it runs. If the node crashes earlier, the next process obtains the
-//! rumor from a peer. If it crashes later, the next process counts the rumor as skipped, and does not run it again. A node that stops
-//! leaves what has not begun in its [file](crate::persistence::backlog).
+//! A node with a folder for its state follows each of them in its [backlog](crate::persistence::backlog).
 
-use std::rc::Rc;
+use std::{rc::Rc, time::Duration};
 
 use chinwag_protocol::{
-    PeerId as _,
     call::{Call, CallError, Client, ErrorKind, Reply, Rights},
-    group::Group,
+    group::{Entry, Group},
     identity::{Gid, Nid},
     link::posts::Letter,
-    peer::{Bundle, Message, Shared},
-    rumor::{Id, Rumor},
+    peer::{Bundle, Message, Shared, WRITES},
+    release_if_empty,
+    rumor::{Id, Output, Rumor},
     value::Value,
 };
 use tokio::sync::oneshot;
@@ -21,39 +19,68 @@ use tokio::sync::oneshot;
 use super::{
     actor::Gossip,
     group::GroupMachines,
-    host::{NewRumor, client_of, has_room_for_own},
+    host::{client_of, has_room_for_own},
     outcomes::PendingOutcome,
 };
 use crate::{
-    dispatch::inbox::Accepted,
+    dispatch::inbox::{Accepted, RumorSource},
     persistence::backlog::RumorBacklog,
-    request::{Source, arguments, value},
+    request::{arguments, value},
     telemetry::reports::MessageKind,
 };
 
+/// A rumor that this node has to run.
+struct NewRumor {
+    id: Id<Nid>,
+    message: Shared,
+    /// Set if its sender waits for the result, as few do.
+    outcome: Option<oneshot::Sender<Reply>>,
+}
+
 impl Gossip {
+    /// Runs the rumors whose turn has come, and reports the gaps. Returns those that reference nodes have started.
+    pub(super) fn deliver(&self, gid: &Gid, group: &mut GroupMachines, entry: &Entry) -> Vec<PendingOutcome> {
+        let mut performed = Vec::new();
+        let mut outputs = Vec::new();
+        while group.machine.may_deliver()
+            && group.with_machine(entry, &self.state, |machine, context| machine.deliver(context, &mut outputs))
+        {
+            match outputs.pop() {
+                Some(Output::Perform { id, message }) => {
+                    let mut outcome = group.outcomes.remove(&id);
+                    // a reference node may ask for the outcome later
+                    if outcome.is_none() && id.origin().is_none() {
+                        let (sender, receiver) = oneshot::channel();
+                        performed.push(PendingOutcome { id: id.clone(), outcome: receiver });
+                        outcome = Some(sender);
+                    }
+                    group.flow.note_received(message.memory_bytes());
+                    self.perform_received(gid, group, &entry.members, NewRumor { id, message, outcome });
+                }
+                // members also get the values by comparing them
+                Some(Output::Gap(gap)) if gap.service != WRITES => self.inbox.report_gap(gid, gap),
+                _ => {}
+            }
+        }
+        // the senders of rumors that were skipped get the answer of the machine
+        group.outcomes.retain(|id, _| group.machine.is_waiting(id));
+        release_if_empty(&mut group.outcomes);
+        performed
+    }
+
     /// Runs a rumor of another node.
-    pub(super) fn perform_received(&self, gid: &Gid, group: &mut GroupMachines, members: &Group, rumor: NewRumor) {
-        let NewRumor { id, message, outcome, held_back } = rumor;
+    fn perform_received(&self, gid: &Gid, group: &mut GroupMachines, members: &Group, rumor: NewRumor) {
+        let NewRumor { id, message, outcome } = rumor;
         let (call, letters) = match to_call(&message, self.state.settings.rumors) {
             Ok(calls) => calls,
             Err(why) => {
-                group.reserve(&id);
+                group.machine.ledger_mut().begin(&id, 0);
                 return self.refuse(&message, why, outcome);
             }
         };
         let backlog = self.backlog_for(&call);
-        if backlog.is_some() {
-            group.postpone(&id);
-        }
-        // A rumor that a stopping node never stores as seen is left to the next process. Earlier ones are still run.
-        if let Err(why) = self.caller.wiring().stage.check_admits(Source::Server, &call)
-            && held_back.is_none()
-        {
-            return report_outcome(outcome, Err(why));
-        }
         let origin = client_of(id.origin(), members, self.state.nid);
-        let accepted = accepted(origin, sender_key(&id), gid, &message, call, letters);
+        let accepted = accepted(origin, source(gid, &id, group.retained_age()), &message, call, letters);
         if backlog.is_none() && self.inbox.hand_over_if_lone(&accepted) {
             return report_outcome(outcome, value(Value::Null));
         }
@@ -82,17 +109,12 @@ impl Gossip {
         let outcome = Some(outcome);
         if !call.is_protocol() && !has_room_for_own(&self.inbox) {
             let why = "the actors of this node have made no progress with its own rumors";
+            group.machine.ledger_mut().begin(&id, 0);
             self.refuse(message, CallError::new(ErrorKind::Busy, why), outcome);
         } else {
             let backlog = self.backlog_for(&call);
-            let accepted = accepted(Client::NODE, sender_key(&id), gid, message, call, letters);
-            let receipt = backlog.map(|backlog| {
-                // no peer gives this rumor to the next process, so its count goes to the disk at once
-                let receipt = backlog.accept(gid, id, message.clone(), None);
-                receipt.mark_by(|gid, id| group.reserve_for_batch(gid, id, &self.state));
-                drop(backlog.saving.saved());
-                receipt
-            });
+            let accepted = accepted(Client::NODE, source(gid, &id, group.retained_age()), message, call, letters);
+            let receipt = backlog.map(|backlog| backlog.accept(gid, id, message.clone(), None));
             self.inbox.add(accepted, receipt, |reply| report_outcome(outcome, reply));
         }
         receiver
@@ -103,17 +125,15 @@ impl Gossip {
         let Some(backlog) = self.shared.backlog.get() else { return };
         let members = self.state.groups.borrow().get(gid).unwrap_or_default();
         let origin = client_of(id.origin(), &members, self.state.nid);
-        let sender = sender_key(&id);
+        let retained = self.shared.groups.borrow().get(gid).map(|group| group.retained_age());
+        let source = source(gid, &id, retained.unwrap_or(self.state.settings.retained_age));
         let rights = if origin == Client::NODE { Rights::ALL } else { self.state.settings.rumors };
         let receipt = backlog.accept(gid, id, message.clone(), Some(left));
         match to_call(&message, rights) {
             Ok((call, letters)) => {
-                self.inbox.add(accepted(origin, sender, gid, &message, call, letters), Some(receipt), drop);
+                self.inbox.add(accepted(origin, source, &message, call, letters), Some(receipt), drop);
             }
-            Err(why) => {
-                receipt.mark();
-                self.refuse(&message, why, None);
-            }
+            Err(why) => self.refuse(&message, why, None),
         }
     }
 
@@ -136,27 +156,25 @@ impl Gossip {
 }
 
 /// Passes the outcome of a rumor on, if its sender waits for it.
-pub(super) fn report_outcome(outcome: Option<oneshot::Sender<Reply>>, reply: Reply) {
+fn report_outcome(outcome: Option<oneshot::Sender<Reply>>, reply: Reply) {
     if let Some(outcome) = outcome {
         drop(outcome.send(reply));
     }
 }
 
-/// Returns the number of a rumor's origin. The inbox keeps the rumors with the same number in order.
-fn sender_key(id: &Id<Nid>) -> u64 {
-    id.origin().map_or(0, |origin| origin.bits())
+fn source(gid: &Gid, id: &Id<Nid>, retained_age: Duration) -> RumorSource {
+    RumorSource { gid: gid.clone(), origin: id.origin(), retained_age }
 }
 
 /// Returns a rumor as the inbox takes it. Its call can take more memory than its message, because the arguments share nothing.
 fn accepted(
     origin: Client,
-    sender: u64,
-    gid: &Gid,
+    source: RumorSource,
     message: &Message,
     call: Call,
     letters: Option<Vec<Letter>>,
 ) -> Accepted {
-    let mut accepted = Accepted::new(call, letters, origin, sender, Some(gid.clone()));
+    let mut accepted = Accepted::of_rumor(call, letters, origin, source);
     accepted.bytes = accepted.bytes.max(message.memory_bytes());
     accepted
 }
@@ -179,7 +197,7 @@ pub(super) fn to_call(message: &Message, rights: Rights) -> Result<(Call, Option
 }
 
 /// Returns whether a rumor has nothing but writes of shared values.
-pub(super) fn is_write(call: &Call, letters: Option<&[Letter]>) -> bool {
+fn is_write(call: &Call, letters: Option<&[Letter]>) -> bool {
     let are_writes = |letters: &[Letter]| letters.iter().all(|letter| letter.method == "merge");
     call.gid.is_local() && call.service == "comm" && letters.is_some_and(are_writes)
 }

@@ -1,7 +1,7 @@
 //! Answers the requests of peers.
 //!
 //! ```text
-//! read -> check_sender -> check_size -> add_transit_time -> check_standing -> hand_to_machine -> respond
+//! read -> check_sender -> check_size -> check_standing -> hand_to_machine -> respond
 //! ```
 
 use std::{sync::Arc, time::Duration};
@@ -9,6 +9,7 @@ use std::{sync::Arc, time::Duration};
 use actix::{Context, Handler};
 use chinwag_protocol::{
     call::{CallError, ErrorKind, Reply},
+    clock::ClockReading,
     group::Member,
     identity::{Gid, Nid},
     peer::{self, Method, Shared},
@@ -17,13 +18,15 @@ use chinwag_protocol::{
     value::Text,
 };
 use futures_util::FutureExt as _;
-use tokio::time::{Instant, timeout_at};
+use tokio::{
+    sync::oneshot,
+    time::{Instant, timeout_at},
+};
 
 use super::{
     actor::Gossip,
     heard::{Hearing, Way},
-    host::FlowInput,
-    outcomes::{PendingOutcome, not_finished},
+    outcomes::not_finished,
 };
 use crate::{
     request::{FromPeer, Response},
@@ -32,7 +35,7 @@ use crate::{
 };
 
 /// The methods that peers can call.
-pub(crate) const METHODS: [&str; 7] = ["compare", "enter", "offer", "positions", "progress", "pull", "recv"];
+pub(crate) const METHODS: [&str; 7] = ["clock", "compare", "holds", "offer", "progress", "pull", "recv"];
 
 /// A request of gossip that has arrived.
 struct IncomingRequest {
@@ -50,8 +53,7 @@ struct IncomingRequest {
     /// Whether a reference node has sent it.
     is_direct: bool,
     arrived: Duration,
-    /// How long a push was under way, at least.
-    delay: Duration,
+    time: Option<ClockReading>,
     deadline: Instant,
 }
 
@@ -62,7 +64,8 @@ struct Handled {
     reception: Reception,
     /// The rumor, if it is a bundle or comes from a reference node.
     id: Option<Id<Nid>>,
-    performed: Vec<PendingOutcome>,
+    /// The result of its call, if the sender waits for that.
+    result: Option<oneshot::Receiver<Reply>>,
     deadline: Instant,
 }
 
@@ -84,7 +87,7 @@ impl IncomingRequest {
             is_quiet: quiet,
             is_direct: direct,
             arrived,
-            delay: Duration::ZERO,
+            time: stated.time,
             deadline: origin.deadline(),
         })
     }
@@ -100,10 +103,13 @@ impl IncomingRequest {
 
 impl Gossip {
     fn receive(&self, request: FromPeer) -> Result<Response<peer::Answer>, CallError> {
-        let mut incoming = IncomingRequest::read(request, self.state.now())?;
+        let incoming = IncomingRequest::read(request, self.state.now())?;
         self.liveness.check_sender(&self.state, incoming.sender(), &incoming.statement, &incoming.cluster_name)?;
         self.check_size(&incoming)?;
-        self.add_transit_time(&mut incoming)?;
+        self.state.hybrid_clock.hear(incoming.time);
+        if let Some(sender) = incoming.sender() {
+            self.liveness.request_received(sender, incoming.statement);
+        }
         self.check_standing(&incoming)?;
         let handled = self.hand_to_machine(incoming)?;
         Ok(self.respond(handled))
@@ -116,34 +122,6 @@ impl Gossip {
             Some(rumor) if rumor.size.wire > most / 4 => rumor.message.size_within(most).map(drop),
             _ => Ok(()),
         }
-    }
-
-    /// Adds the time under way to the age of a pushed rumor, and takes the request as a sign of life.
-    fn add_transit_time(&self, incoming: &mut IncomingRequest) -> Result<(), CallError> {
-        let Some(sender) = incoming.sender() else { return Ok(()) };
-        let clock = incoming.statement.clock.take();
-        let statement = incoming.statement;
-        let life = statement.incarnation.life;
-        let may_have_waited =
-            || self.liveness.is_outdated(&sender, statement) || self.liveness.follows_long_pause(&self.state);
-        // `None` if it is unknown how long the request was under way
-        let delay = match clock {
-            Some(clock) => {
-                let has_ended = self.liveness.has_ended(&sender, life);
-                let mut transits = self.shared.transits.borrow_mut();
-                transits.date(incoming.arrived, (sender, life), has_ended, clock, may_have_waited)
-            }
-            None => Some(Duration::ZERO),
-        };
-        self.liveness.request_received(sender, statement);
-        let Request::Push(rumor) = &mut incoming.request else { return Ok(()) };
-        if delay.is_none() && !rumor.replay {
-            let why = "this node cannot tell the age of the rumor, and pulls it later";
-            return Err(CallError::new(ErrorKind::Busy, why));
-        }
-        incoming.delay = delay.unwrap_or_default();
-        rumor.age = rumor.age.saturating_add(incoming.delay);
-        Ok(())
     }
 
     /// Refuses a request if the sender or this node was removed from the group, which the sender may not know.
@@ -170,46 +148,40 @@ impl Gossip {
             Some(rumor) if is_from_reference || rumor.message.is_bundle() => Some(rumor.id.clone()),
             _ => None,
         };
-        let IncomingRequest { gid, method, from, request, arc, is_quiet, delay, deadline, .. } = incoming;
+        let awaited = pushed.filter(|_| !incoming.is_quiet).map(|rumor| rumor.id.clone());
+        let IncomingRequest { gid, method, from, request, arc, is_quiet, deadline, .. } = incoming;
         let awaits_result = !is_quiet && method != Method::Offer;
-        let ((answer, reception), performed) = self.drive(&gid, |group, entry, state, out| {
+        let ((answer, reception, result), performed) = self.drive(&gid, |group, entry, state, out| {
             if let Some(Member { nid, node }) = from {
                 group.note_sender(nid, node, method, &entry.members);
-                if method == Method::Enter {
-                    // With membership, only entering `all` shows a restart, because a running member enters other groups, too.
-                    if gid.is_all() || !state.settings.membership.on {
-                        state.paths.note_restart(nid);
-                    }
-                    self.tell_flow(&gid, group, entry, FlowInput::PeerEntered(nid));
-                }
             }
-            group.is_outcome_awaited = awaits_result;
-            group.push_delay = delay;
             let (answer, has_taken_arc) = group.respond(entry, state, sender, request, arc, out);
             let relays = out.iter().any(|output| matches!(output, rumor::Output::Send { .. }));
-            Ok((answer, Reception { awaits_result, is_from_reference, has_taken_arc, relays }))
+            let result = awaited.as_ref().filter(|_| answer == rumor::Answer::Fresh).map(|id| group.await_outcome(id));
+            Ok((answer, Reception { awaits_result, is_from_reference, has_taken_arc, relays }, result))
         })?;
+        self.keep_outcomes(&gid, performed);
         if let Some(hearing) = hearing
             && let Some(way) = Way::of_push(&answer)
         {
             self.shared.heard.borrow_mut().note(hearing, way);
         }
-        Ok(Handled { gid, answer, reception, id, performed, deadline })
+        Ok(Handled { gid, answer, reception, id, result, deadline })
     }
 
     fn respond(&self, handled: Handled) -> Response<peer::Answer> {
-        let Handled { gid, answer, reception, id, mut performed, deadline } = handled;
+        let Handled { gid, answer, reception, id, result, deadline } = handled;
         let response = reception.response(&answer, || id.as_ref().is_some_and(|id| self.is_slightly_ahead(&gid, id)));
         let answer = peer::failed(answer).map(peer::Answer::Gossip);
-        let response = match (response, id) {
+        match (response, id) {
             (rumor::Response::Receipt, _) => Response::Now(Ok(peer::Answer::receipt())),
             (rumor::Response::ReceiptAfterPushes, _) => {
                 Response::Later(Box::pin(let_woken_tasks_run().map(|()| Ok(peer::Answer::receipt()))))
             }
             (rumor::Response::Result, _) => {
                 // the members behind a relay wait for its pushes, so these leave first
-                let result = performed.pop().map(|pending| async move {
-                    let result = pending.outcome.await.ok();
+                let result = result.map(|outcome| async move {
+                    let result = outcome.await.ok();
                     if reception.relays {
                         let_woken_tasks_run().await;
                     }
@@ -221,13 +193,11 @@ impl Gossip {
                 result_or(answer, self.kept_result(&gid, &id), deadline)
             }
             (rumor::Response::KeptResult | rumor::Response::Answer, _) => Response::Now(answer),
-        };
-        self.keep_outcomes(&gid, performed);
-        response
+        }
     }
 
     fn is_slightly_ahead(&self, gid: &Gid, id: &Id<Nid>) -> bool {
-        self.shared.groups.borrow().get(gid).is_some_and(|group| group.flow.order().is_slightly_ahead(id))
+        self.shared.groups.borrow().get(gid).is_some_and(|group| group.machine.is_slightly_ahead(id))
     }
 
     fn kept_result(&self, gid: &Gid, id: &Arc<str>) -> Option<impl Future<Output = Option<Reply>> + use<>> {

@@ -8,26 +8,20 @@ use std::{
 
 use actix::{ActorFuture, AsyncContext, Context};
 use chinwag_protocol::{
-    call::{DEFAULT_DEADLINE, ErrorKind},
+    call::ErrorKind,
     group::{Entry, Member},
     identity::{Gid, Nid, NodeAddr},
     path::Outcome,
     peer::{self, Method, Shared, Stated},
     rumor::{self, Input, Output},
-    swim::Statement,
 };
 use futures_util::{Stream as _, future::LocalBoxFuture};
-use tokio::{
-    sync::oneshot,
-    time::{Sleep, sleep_until},
-};
+use tokio::time::{Sleep, sleep_until};
 
 use super::{
     actor::{Gossip, left_group},
     group::GroupMachines,
     heard::{Hearing, Way},
-    host::{FlowInput, NewRumor},
-    outcomes::PendingOutcome,
     pending::{PendingRequest, RequestEnd, SentRequest},
     timers::TimerKind,
     writer::Writer,
@@ -35,57 +29,28 @@ use super::{
 use crate::outbound::detours::Detour;
 
 impl Gossip {
-    /// Carries out the outputs of a state machine. Returns the messages that this node now runs.
+    /// Carries out the outputs of a state machine.
     pub(super) fn carry_out(
         &self,
         gid: &Gid,
         group: &mut GroupMachines,
         entry: &Entry,
         outputs: Vec<Output<Nid, Shared>>,
-    ) -> Vec<PendingOutcome> {
-        let mut performed = Vec::new();
+    ) {
         let mut writer = None;
-        let is_outcome_awaited = std::mem::take(&mut group.is_outcome_awaited);
         for output in outputs {
             match output {
-                Output::Perform { id, message } => {
-                    // a reference node may ask for the outcome later
-                    let outcome = if is_outcome_awaited || id.origin().is_none() {
-                        let (sender, outcome) = oneshot::channel();
-                        performed.push(PendingOutcome { id: id.clone(), outcome });
-                        Some(sender)
-                    } else {
-                        None
-                    };
-                    let (_, _, messages) = message.calls();
-                    let arrived = FlowInput::Arrived {
-                        id: id.clone(),
-                        place: message.place(),
-                        replayed: message.replayed(),
-                        messages,
-                        bytes: message.memory_bytes(),
-                        is_news: message.is_news(),
-                        rumor: NewRumor { id, message, outcome, held_back: None },
-                    };
-                    self.tell_flow(gid, group, entry, arrived);
-                }
                 Output::Send { token, to, request } => {
                     self.shared.heard.borrow_mut().note_sent(&request);
                     let own_push = group.own_push(self.state.nid, token, &to, &request, &entry.members);
-                    let mut address =
-                        group.address_of(&to, &entry.members).or_else(|| self.origin_address(to, &request));
-                    // set if the request asks an origin for the rumor that its later ones wait for
-                    let missing = group.flow.note_request(to, &request).map(Box::new);
-                    if address.is_none() && missing.is_some() {
-                        // An origin that has failed is asked, too. Only a refused connection shows that it has ended, and is not cut off.
-                        address = self.liveness.last_address(&to);
-                    }
+                    let address = group.address_of(&to, &entry.members).or_else(|| self.origin_address(to, &request));
+                    // Only the origin may hold the rumors that a stream waits for. Any other request can go to another member.
+                    let is_direct = !is_sought_from(group, to, &request) || !self.state.paths.has_stalled(to);
                     let writer = writer.get_or_insert_with(|| self.writer());
                     let message = writer.message(gid, request, group.handover(token), own_push.is_none());
                     let method = message.request().method();
-                    let timeout = group.request_timeout(method, &self.state);
-                    // Only that request needs a detour. Any other one can go to another member that holds the rumors.
-                    let is_direct = missing.is_none() || !self.state.paths.has_stalled(to);
+                    let timeout = group.request_timeout();
+                    let is_entry = method == Method::Compare && std::mem::take(&mut group.is_entering);
                     let reply = match address {
                         Some(node) if !is_direct => RequestEnd::Reply(self.pull_around((to, node), message, timeout)),
                         Some(to) if group.is_notice(token) => {
@@ -104,26 +69,20 @@ impl Gossip {
                         method,
                         at: self.state.now(),
                         own_push,
-                        missing,
+                        is_entry,
                         is_direct,
                     };
                     self.shared.requests.borrow_mut().push(PendingRequest::begin(sent, reply));
                 }
-                // The machine ignores an answer that it no longer needs.
-                Output::Cancel { .. } => {}
+                // The machine ignores an answer that it no longer needs. Only `deliver` has the other two.
+                Output::Cancel { .. } | Output::Perform { .. } | Output::Gap(_) => {}
                 Output::Timer { after, timer } => self.set_timer(gid, group, TimerKind::Machine(timer), after),
                 Output::Settled { id } => group.settle(&id),
-                Output::Reissued { from, to } => group.reissue(&from, &to),
-                Output::Entered => {
-                    group.notify_entered();
-                    self.state.touch();
-                }
             }
         }
         if writer.is_some() {
             self.wake();
         }
-        performed
     }
 
     /// Asks an origin whose path has stalled for its rumors, both directly and through other members. Each of those asks in its own name,
@@ -150,9 +109,8 @@ impl Gossip {
 
     fn writer(&self) -> Writer {
         let name = self.state.settings.membership.cluster.as_str().into();
-        // peers see by this clock how long a request has been under way
-        let clock = Some(self.state.incarnation.saturating_add(self.state.now().as_millis() as u64));
-        let stated = Stated { statement: Statement { clock, ..self.liveness.statement() }, name, ..Stated::default() };
+        let time = Some(self.state.hybrid_clock.reading());
+        let stated = Stated { statement: self.liveness.statement(), name, time, ..Stated::default() };
         Writer::new(self.state.sender(), stated)
     }
 
@@ -194,9 +152,9 @@ impl Gossip {
 
     /// Handles a request that a peer has answered, or that has failed.
     fn complete(&self, sent: SentRequest, reply: peer::Reply) {
-        let SentRequest { gid, instance, token, to, method, at, own_push, missing, is_direct } = sent;
-        // `enter` is the first request after a group is put, so it gives the first measure of the round trip
-        if method == Method::Enter && reply.is_ok() {
+        let SentRequest { gid, instance, token, to, method, at, own_push, is_entry, is_direct } = sent;
+        // the first request after a group is put gives the first measure of the round trip
+        if is_entry && reply.is_ok() {
             self.liveness.note_round_trip(self.state.now().saturating_sub(at));
         }
         self.liveness.reply_received(to, &reply);
@@ -205,7 +163,7 @@ impl Gossip {
         }
         let outcome = Outcome::of(&reply);
         // a member may not listen yet when a newcomer first asks it
-        if is_direct && (method, outcome) != (Method::Enter, Outcome::Silent) {
+        if is_direct && !(is_entry && outcome == Outcome::Silent) {
             self.state.paths.note(self.state.now(), to, at, outcome);
         }
         if let Err(why) = &reply {
@@ -218,8 +176,8 @@ impl Gossip {
             Ok(_) => true,
             Err(why) => why.is_answer(),
         };
-        let taken_sequence = match &own_push {
-            Some(push) if has_peer_answered => Some(push.sequence),
+        let taken = match &own_push {
+            Some(push) if has_peer_answered => Some(push.id.clone()),
             _ => None,
         };
         if let Some(own_push) = own_push {
@@ -228,13 +186,7 @@ impl Gossip {
         if !self.shared.is_current(&gid, instance) {
             return;
         }
-        // The ages of pulled rumors omit the time that the answer has waited in a socket. After a long pause, they are too low to use.
-        let is_undated = method == Method::Pull
-            && self.state.now().saturating_sub(at) >= DEFAULT_DEADLINE
-            && self.liveness.follows_long_pause(&self.state);
-        if let Ok(peer::Answer::Gossip(rumor::Answer::Rumors { rumors, .. })) = &reply
-            && !is_undated
-        {
+        if let Ok(peer::Answer::Gossip(rumor::Answer::Rumors { rumors, .. })) = &reply {
             let now = self.state.now();
             let hearings = rumors.iter().filter_map(|rumor| Hearing::of(&gid, rumor, Some(to), now));
             for hearing in hearings {
@@ -242,11 +194,8 @@ impl Gossip {
             }
         }
         let handled = self.drive(&gid, |group, entry, state, out| {
-            if let Some(id) = missing.filter(|id| denies(&reply, id)) {
-                self.tell_flow(&gid, group, entry, FlowInput::Denied { id: *id, is_refusal: reply.is_err() });
-            }
-            if let Some(sequence) = taken_sequence {
-                self.tell_flow(&gid, group, entry, FlowInput::Taken { sequence });
+            if let Some(id) = &taken {
+                group.machine.note_taken(id);
             }
             if outcome == Outcome::Unsupported && method != Method::Recv {
                 group.note_reference_node(to, &entry.members);
@@ -261,7 +210,6 @@ impl Gossip {
                     group.receipt(entry, state, token, out);
                     return Ok(());
                 }
-                Ok(_) if is_undated => None,
                 Ok(peer::Answer::Gossip(answer)) => Some(answer),
                 Ok(peer::Answer::Performed(_)) => Some(rumor::Answer::Fresh),
                 Ok(_) => None,
@@ -286,15 +234,11 @@ impl Gossip {
     }
 }
 
-/// Whether the reply of an origin shows that it no longer holds a rumor, or that its process has ended.
-fn denies(reply: &peer::Reply, id: &rumor::Id<Nid>) -> bool {
-    match reply {
-        Ok(peer::Answer::Gossip(rumor::Answer::Rumors { rumors, more })) => {
-            !more && rumors.iter().all(|rumor| rumor.id != *id)
-        }
-        Ok(_) => false,
-        Err(why) => why.is_refusal() || why.is_refused_as(&ErrorKind::UnknownGroup),
-    }
+/// Returns whether a request pulls rumors from their origin that hold up their stream.
+fn is_sought_from(group: &GroupMachines, origin: Nid, request: &rumor::Request<Nid, Shared>) -> bool {
+    let rumor::Request::Pull(ids) = request else { return false };
+    let first = ids.first().and_then(rumor::Id::place);
+    first.is_some_and(|(stream, _)| stream.origin == origin && group.flow.is_seeking(stream))
 }
 
 /// Handles answers and timers, for as long as the actor lives.
@@ -323,8 +267,8 @@ impl ActorFuture<Gossip> for Polling {
                 Poll::Ready(None) | Poll::Pending => {
                     let answered =
                         gossip.shared.questions.borrow_mut().as_mut().map(|open| Pin::new(open).poll_next(task));
-                    if let Some(Poll::Ready(Some((gid, instance, answer)))) = answered {
-                        gossip.report_to_flow(&gid, instance, answer);
+                    if let Some(Poll::Ready(Some(ended))) = answered {
+                        gossip.question_ended(ended);
                         continue;
                     }
                     let Some(first) = gossip.shared.timers.borrow().first() else { break };

@@ -4,28 +4,29 @@ use std::{
     cell::{Cell, OnceCell, Ref, RefCell},
     collections::{BTreeMap, BTreeSet},
     rc::Rc,
+    sync::Arc,
     task::Waker,
     time::Duration,
 };
 
 use chinwag_protocol::{
     assumptions::{Overflows, Record},
-    durable::{Recorder, StoredCounts},
+    clock::HybridTime,
+    durable::{GossipMemory, Recorder},
     identity::{Gid, Nid},
-    rumor::{self, Remembered, StoredStay, Transits},
-    tenure::Tenure,
+    rumor::{self, Ledger, streams::StoredGossip},
 };
 use futures_util::{future::LocalBoxFuture, stream::FuturesUnordered};
 
 use super::{
-    deleted_groups::DeletedGroups, group::GroupMachines, heard::Heard, host::FlowInput, liveness::KnownLives,
-    options::GossipOptions, outcomes::KeptOutcomes, pending::PendingRequest, timers::Timers,
+    deleted_groups::DeletedGroups, flow::EndedQuestion, group::GroupMachines, heard::Heard, options::GossipOptions,
+    outcomes::KeptOutcomes, pending::PendingRequest, timers::Timers,
 };
 use crate::{
     limits::load::Fill,
-    persistence::backlog::RumorBacklog,
+    persistence::backlog::{RumorBacklog, RumorStep, StepKind},
     runtime::owner::{Owner, Published},
-    wiring::state::NodeState,
+    wiring::{stage::Stage, state::NodeState},
 };
 
 /// The most requests that go on after their group was deleted. They are still delivered, because one of them may carry
@@ -40,8 +41,7 @@ const MEMORY_LASTS: Duration = Duration::from_secs(610);
 /// old ones. A guess: what eight groups may hold.
 const MAX_RETAINED_BYTES: usize = 256 << 20;
 
-/// Resolves to its group, the instance of that group's state machine, and the answer.
-type PendingQuestion = LocalBoxFuture<'static, (Gid, u64, FlowInput)>;
+type PendingQuestion = LocalBoxFuture<'static, EndedQuestion>;
 
 /// The gossip state of one node. It outlives the actor, so that a panic loses nothing.
 pub(crate) struct GossipState {
@@ -59,14 +59,14 @@ pub(crate) struct GossipState {
     pub(super) outcomes: RefCell<KeptOutcomes>,
     /// How the last messages came to this node.
     pub(super) heard: RefCell<Heard>,
-    pub(super) transits: RefCell<Transits<Nid>>,
     /// How often the records of the groups have overflowed.
     pub(super) overflows: RefCell<Overflows>,
     /// The rumors that have not begun, on a node with a folder for its state.
     pub(super) backlog: OnceCell<Rc<RumorBacklog>>,
-    former: RefCell<FormerGossip>,
-    /// When the node started, in microseconds since 1970, if it stores what it sees.
-    epoch: i64,
+    /// What a former process has stored of the groups whose gossip has not started yet.
+    former: RefCell<BTreeMap<Gid, StoredGossip<Nid>>>,
+    /// The deleted groups whose ledgers have changed since they were recorded.
+    unrecorded: RefCell<BTreeSet<Gid>>,
     /// Whether the rumors that still have to be spread take more than [`MAX_RETAINED_BYTES`], so that no group accepts more.
     pub(super) is_full: Cell<bool>,
     /// [`MAX_RETAINED_BYTES`], fitted to the memory of the node.
@@ -75,25 +75,10 @@ pub(crate) struct GossipState {
     last_instance: Cell<u64>,
 }
 
-/// What a former process of this node has left of its gossip.
-#[derive(Default)]
-pub(crate) struct FormerGossip {
-    /// Its last life, or 0 if there was no former process. It may have sent messages in a group of which it stored nothing.
-    pub life: u64,
-    /// What it has seen, in the groups whose gossip has not started yet.
-    pub groups: BTreeMap<Gid, Remembered<Nid>>,
-    /// Its stays in these groups, with times since 1970.
-    pub stays: BTreeMap<Gid, StoredStay<Nid>>,
-    /// How many messages the rumors had that it has seen there.
-    pub counts: StoredCounts,
-}
-
 impl GossipState {
-    /// Creates the state of a node that has not started.  `former` is what
-    /// a former process has left, and `epoch` when this one started, in microseconds since 1970.
+    /// Creates the state of a node that has not started. `former` is what a former process has left.
     pub(crate) fn new(
-        former: FormerGossip,
-        epoch: i64,
+        former: GossipMemory,
         settings: &crate::settings::Settings,
         founded: Owner<Published<Vec<Gid>>>,
     ) -> GossipState {
@@ -104,14 +89,13 @@ impl GossipState {
             questions: RefCell::default(),
             timers: RefCell::default(),
             waker: RefCell::default(),
-            deleted_groups: RefCell::new(DeletedGroups::within(settings.bounds)),
+            deleted_groups: RefCell::new(DeletedGroups::new(settings.bounds, former.forgotten)),
             outcomes: RefCell::default(),
             heard: RefCell::default(),
-            transits: RefCell::new(Transits::within(settings.bounds)),
             overflows: RefCell::default(),
             backlog: OnceCell::new(),
-            former: RefCell::new(former),
-            epoch,
+            former: RefCell::new(former.groups),
+            unrecorded: RefCell::default(),
             is_full: Cell::new(false),
             most_bytes: settings.fitted(MAX_RETAINED_BYTES),
             last_instance: Cell::default(),
@@ -134,41 +118,27 @@ impl GossipState {
         self.heard.borrow()
     }
 
-    /// Creates the state machine of a group, with what this node remembers of a deleted group of the same name.
+    /// Creates the state machine of a group, with what this node remembers of it.
     pub(super) fn create_group(
         &self,
         gid: &Gid,
         state: &NodeState,
         options: GossipOptions,
-        lives: KnownLives,
+        stage: Arc<Stage>,
     ) -> Box<GroupMachines> {
         self.last_instance.set(self.last_instance.get() + 1);
-        let me = state.nid;
-        let life = state.standing.life();
-        let config = options.config.clone();
-        let founded = state.founded.borrow().contains(gid);
-        let mut former = self.former.borrow_mut();
-        let start = state.time_of_day().saturating_sub(state.now().as_micros() as u64).cast_signed();
-        let stay = former.stays.remove(gid).map(|stay| StoredStay { began: stay.began.saturating_sub(start), ..stay });
-        let machine = match former.groups.remove(gid) {
-            Some(remembered) => rumor::Gossip::resume(me, life, config, remembered, self.epoch, stay)
-                .with_counts(former.counts.remove(gid).unwrap_or_default()),
-            None if former.life > 0 => {
-                let remembered = Remembered { life: former.life, entered: founded, seen: Vec::new() };
-                rumor::Gossip::resume(me, life, config, remembered, self.epoch, stay)
-            }
-            None if founded => rumor::Gossip::new(me, life, config),
-            None => rumor::Gossip::newcomer(me, life, config),
-        };
         let mut deleted = self.deleted_groups.borrow_mut();
-        let overtakers = deleted.overtakers(gid);
-        let mut machine = deleted.restore(gid, machine).on_paths(state.paths.clone());
-        if state.saving.is_some() {
-            machine = machine.noting_changes();
-        }
-        let mut group = GroupMachines::new(self.last_instance.get(), machine, options, lives, state.settings.bounds);
-        group.recall_deleted(&overtakers, deleted.take_stream(gid));
-        Box::new(group)
+        let stored = self.former.borrow_mut().remove(gid).unwrap_or_default();
+        let is_founder = state.founded.borrow().contains(gid);
+        let stay = stored.stay.or(is_founder.then_some(HybridTime::ZERO));
+        let ledger = match deleted.take(gid) {
+            Some(ledger) => ledger,
+            None if state.saving.is_some() => Ledger::restore(stored, deleted.floor(), options.config.retained_age),
+            None => Ledger::above(deleted.floor()),
+        };
+        let machine =
+            rumor::Gossip::resume(state.nid, options.config.clone(), ledger, stay).on_paths(state.paths.clone());
+        Box::new(GroupMachines::new(self.last_instance.get(), machine, options, stage, state.settings.bounds))
     }
 
     /// Returns how much memory the rumors of all groups take. The bound can be exceeded by what one group accepts at once.
@@ -182,52 +152,63 @@ impl GossipState {
         self.groups.borrow().get(gid).is_some_and(|group| group.instance == instance)
     }
 
-    /// Makes a message that has waited part of the next batch. If its group was deleted, it was stored then.
-    pub(super) fn reserve(&self, gid: &Gid, id: &rumor::Id<Nid>, state: &NodeState) {
-        if let Some(group) = self.groups.borrow_mut().get_mut(gid) {
-            group.reserve_for_batch(gid, id, state);
+    /// Tells the ledgers which rumors have begun and ended.
+    pub(super) fn take_steps(&self) {
+        let Some(backlog) = self.backlog.get() else { return };
+        for RumorStep { gid, id, kind, messages } in backlog.take_steps() {
+            let mut groups = self.groups.borrow_mut();
+            let mut deleted = self.deleted_groups.borrow_mut();
+            let ledger = match (groups.get_mut(&gid), deleted.ledger_mut(&gid)) {
+                (Some(group), _) => group.machine.ledger_mut(),
+                (None, Some(ledger)) => {
+                    self.unrecorded.borrow_mut().insert(gid);
+                    ledger
+                }
+                (None, None) => continue,
+            };
+            match kind {
+                StepKind::Begin => ledger.begin(&id, messages),
+                StepKind::Finish => ledger.finish(&id, messages),
+            }
         }
     }
 
-    /// Records what this node has seen, so that it is stored.
+    /// Records the stays and the ledgers, so that they are stored.
     pub(crate) fn record(&self, recorder: &mut Recorder, state: &NodeState) {
+        self.take_steps();
+        if let Some(birth) = state.hybrid_clock.birth() {
+            recorder.birth(birth.of_state);
+        }
         let mut groups = self.groups.borrow_mut();
-        let deleted = self.deleted_groups.borrow();
+        let mut deleted = self.deleted_groups.borrow_mut();
+        for gid in self.unrecorded.take() {
+            if let Some(ledger) = deleted.ledger_mut(&gid) {
+                recorder.gossip(&gid, None, ledger);
+            }
+        }
         for (gid, group) in &mut *groups {
             // a view must not be stored beside the stay of an earlier one
             group.follow(state.rosters.borrow().tenure(gid), state);
             group.record(gid, recorder);
         }
-        let FormerGossip { groups: remembered, stays, counts, .. } = &mut *self.former.borrow_mut();
+        let mut former = self.former.borrow_mut();
         if state.now() > MEMORY_LASTS {
-            remembered.clear();
-            counts.clear();
-            stays.retain(|gid, _| state.groups.borrow().entry(gid).is_ok());
-        }
-        let is_former = |gid: &Gid| remembered.contains_key(gid) || stays.contains_key(gid);
-        recorder.forget_gossip(|gid| groups.contains_key(gid) || deleted.remembers(gid) || is_former(gid));
-    }
-
-    /// Records the groups in which a stay has begun or ended, on a node that stops and records no others. Its next process would
-    /// otherwise continue a stay that is over.
-    pub(crate) fn record_changed_stays(&self, recorder: &mut Recorder, state: &NodeState) {
-        for (gid, group) in &mut *self.groups.borrow_mut() {
-            group.follow(state.rosters.borrow().tenure(gid), state);
-            if group.has_unrecorded_stay() {
-                group.record(gid, recorder);
+            for (_, stored) in former.extract_if(.., |gid, _| state.groups.borrow().entry(gid).is_err()) {
+                deleted.raise_floor(stored.end());
             }
         }
+        let remembers = |gid: &Gid| groups.contains_key(gid) || deleted.remembers(gid) || former.contains_key(gid);
+        recorder.forget_gossip(remembers, deleted.floor());
     }
 
     /// Returns how often each record of gossip has overflowed.
     pub(crate) fn overflows(&self) -> Overflows {
         let mut overflows = *self.overflows.borrow();
-        overflows.add(Record::Clocks, self.transits.borrow().overflows());
         overflows.add(Record::DeletedGroups, self.deleted_groups.borrow().overflows());
         overflows
     }
 
-    /// Returns a hash of the rumors that this node holds in a group, or 0 if it holds none. Nodes with equal hashes have
+    /// Returns a hash of the rumors and heads that this node has in a group, or 0 if it has none. Nodes with equal hashes have
     /// nothing to exchange.
     pub(crate) fn hash(&self, gid: &Gid, now: Duration) -> u64 {
         self.groups.borrow().get(gid).map_or(0, |group| group.hash(now))
@@ -235,19 +216,16 @@ impl GossipState {
 
     /// Drops the state of a deleted group, and its timers. Senders that still wait get
     /// the replies that have arrived, or the error that the group was deleted.
-    pub(super) fn delete_group(&self, gid: &Gid, overtakers: Vec<rumor::Id<Nid>>, state: &NodeState) {
-        let Some(mut group) = self.groups.borrow_mut().remove(gid) else { return };
-        if let Some(saving) = state.saving.as_ref() {
-            if !saving.is_frozen() {
-                // its messages that wait are still run, and this is the last chance to store them as seen
-                group.reserve_all();
-            }
-            group.follow(Tenure::Removed, state);
-            saving.record(|recorder| group.record(gid, recorder));
+    pub(super) fn delete_group(&self, gid: &Gid, state: &NodeState) {
+        let Some(group) = self.groups.borrow_mut().remove(gid) else { return };
+        if state.saving.is_some() {
+            self.unrecorded.borrow_mut().insert(gid.clone());
+            state.touch();
         }
         let deleted = group.instance;
         self.timers.borrow_mut().cancel(deleted, &group.deadlines);
-        self.deleted_groups.borrow_mut().remember(gid.clone(), group.into_machine(), overtakers, state.now());
+        let lasts = group.machine.memory_lasts();
+        self.deleted_groups.borrow_mut().remember(gid.clone(), group.machine.into_ledger(), state.now(), lasts);
         self.outcomes.borrow_mut().remove_group(gid);
         let mut requests = self.requests.borrow_mut();
         if requests.len() > MAX_ORPHANED_REQUESTS {

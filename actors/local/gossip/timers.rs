@@ -15,12 +15,8 @@ pub(super) enum TimerKind {
 }
 
 impl TimerKind {
-    pub(super) const ALL: [TimerKind; 4] = [
-        TimerKind::Machine(Timer::Tick),
-        TimerKind::Machine(Timer::Entry),
-        TimerKind::Machine(Timer::Calm),
-        TimerKind::Flow,
-    ];
+    pub(super) const ALL: [TimerKind; 3] =
+        [TimerKind::Machine(Timer::Tick), TimerKind::Machine(Timer::Calm), TimerKind::Flow];
 
     fn index(self) -> usize {
         TimerKind::ALL.iter().position(|wait| *wait == self).unwrap_or_default()
@@ -29,7 +25,7 @@ impl TimerKind {
 
 /// When the timers of one group were last set to expire.
 #[derive(Debug, Default)]
-pub(super) struct Deadlines([Option<Instant>; 4]);
+pub(super) struct Deadlines([Option<Instant>; 3]);
 
 /// The running timers, by their time, the instance of their group's state machine, and their kind.
 #[derive(Debug, Default)]

@@ -17,10 +17,9 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    /// Creates a writer for requests of this sender. A passive sender states nothing about itself.
+    /// Creates a writer for requests of this sender. A passive sender states only its time.
     pub(crate) fn new(from: Member, stated: Stated) -> Writer {
-        let stated = if stated.statement.is_passive() { Stated::default() } else { stated };
-        Writer { from, stated, last: None }
+        Writer { from, stated: stated.for_gossip(), last: None }
     }
 
     /// Returns the message that carries a request.
@@ -75,7 +74,7 @@ mod tests {
     use super::*;
 
     fn push(message: &Shared, hop: u32) -> Request<Nid, Shared> {
-        let id = Id::Numbered { origin: NodeAddr::new("127.0.0.1", 1).nid(), incarnation: 7, sequence: 3 };
+        let id = Id::Numbered { origin: NodeAddr::new("127.0.0.1", 1).nid(), token: 7, sequence: 3 };
         let age = Duration::ZERO;
         let message = message.clone();
         Request::Push(Rumor {
@@ -84,7 +83,8 @@ mod tests {
             age,
             urgency: Urgency::Normal,
             replay: false,
-            former: None,
+            stamp: Default::default(),
+            previous: None,
             size: 1.into(),
             message,
         })

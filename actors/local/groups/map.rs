@@ -5,6 +5,7 @@
 
 use std::{
     cell::{Cell, Ref},
+    rc::Rc,
     sync::Arc,
 };
 
@@ -12,22 +13,18 @@ use chinwag_protocol::{
     call::CallError,
     group::Groups,
     identity::NodeAddr,
-    lifecycle::Phase,
     roster::{Rosters, ServiceChanges},
     swim::ClusterId,
 };
 use futures_util::future::join_all;
 
 use crate::{
-    runtime::{
-        clock::Uptime,
-        owner::{Owner, Published, PublishedToAll},
-    },
+    runtime::owner::{Owner, Published, PublishedToAll},
     wiring::{
         addresses::Addresses,
         group_changes::GroupChanges,
         messages::{Enter, Reconcile},
-        stage::Stage,
+        node_clock::NodeClock,
     },
 };
 
@@ -36,26 +33,18 @@ pub(crate) struct GroupMap {
     views: Owner<PublishedToAll<Groups>>,
     rosters: Owner<Published<Rosters>>,
     changes: Arc<GroupChanges>,
-    uptime: Uptime,
-    stage: Arc<Stage>,
+    clock: Rc<NodeClock>,
     /// The cluster of the node that has ordered the last edit, until the membership has looked at its members.
     pub(crate) offered_cluster: Cell<Option<ClusterId>>,
 }
 
 impl GroupMap {
-    pub(crate) fn new(
-        views: Groups,
-        rosters: Rosters,
-        changes: Arc<GroupChanges>,
-        uptime: Uptime,
-        stage: Arc<Stage>,
-    ) -> GroupMap {
+    pub(crate) fn new(views: Groups, rosters: Rosters, changes: Arc<GroupChanges>, clock: Rc<NodeClock>) -> GroupMap {
         GroupMap {
             views: PublishedToAll::owned(views),
             rosters: Published::owned(rosters),
             changes,
-            uptime,
-            stage,
+            clock,
             offered_cluster: Cell::default(),
         }
     }
@@ -78,8 +67,7 @@ impl GroupMap {
     pub(crate) fn change<T>(&self, input: impl FnOnce(&mut Rosters, &mut Groups) -> T) -> T {
         let mut rosters = self.rosters.borrow_mut();
         let version = rosters.version();
-        rosters.set_time(self.uptime.read());
-        rosters.set_joining(self.stage.phase() == Phase::Starting);
+        rosters.set_time(self.clock.uptime(), self.clock.read());
         let output = input(&mut rosters, &mut self.views.borrow_mut());
         if rosters.version() != version {
             self.changes.report();

@@ -85,7 +85,7 @@ impl Groups {
 
     fn respond(&self, call: &Call) -> Result<Response, CallError> {
         let argument = |index: usize| call.arguments.get(index).unwrap_or(&Value::Undefined);
-        let clock = self.state.time_of_day();
+        let clock = self.state.hybrid_clock.read().get();
         let mut method = call.method.as_str();
         let gid;
         let set = match method {
@@ -203,7 +203,7 @@ impl Handler<StampEdit> for Groups {
     type Result = MessageResult<StampEdit>;
 
     fn handle(&mut self, StampEdit { edit, among }: StampEdit, _: &mut Context<Groups>) -> Self::Result {
-        let clock = self.state.time_of_day();
+        let clock = self.state.hybrid_clock.read().get();
         let mut order = self.map.change(|rosters, views| rosters.order(&edit, among.as_ref(), clock, views));
         let own = self.membership.as_ref().and_then(|membership| membership.borrow().swim().cluster());
         let clock_millis = clock / 1_000;
@@ -225,7 +225,7 @@ impl Handler<StampAgain> for Groups {
     type Result = MessageResult<StampAgain>;
 
     fn handle(&mut self, StampAgain { mut order, after }: StampAgain, _: &mut Context<Groups>) -> Self::Result {
-        self.map.change(|rosters, _| rosters.stamp_again(&mut order, after, self.state.time_of_day()));
+        self.map.change(|rosters, _| rosters.stamp_again(&mut order, after, self.state.hybrid_clock.read().get()));
         MessageResult(order)
     }
 }

@@ -212,7 +212,6 @@ impl Membership {
         self.publish(membership);
         membership.bursts.get_mut().log_due(self.state.now());
         self.enter_all(membership);
-        self.notice_return(membership);
         self.hand_off(membership);
         self.compare_rosters(membership);
         self.schedule_timer(membership, context);
@@ -284,7 +283,8 @@ impl Membership {
         let facts = &self.handle.caller.wiring().cluster.facts;
         let calls = u32::try_from(calls + messages).ok();
         facts.note_load(self.state.nid, calls);
-        Stated { statement: membership.swim.statement_at(self.state.now()), name, facts: Some(facts.hash()), calls }
+        let statement = membership.swim.statement_at(self.state.now());
+        Stated { statement, name, facts: Some(facts.hash()), calls, time: Some(self.state.hybrid_clock.reading()) }
     }
 
     /// Creates a request of this node.

@@ -51,7 +51,7 @@ impl Membership {
     pub(super) fn identify_sender(
         &mut self,
         from: Option<Member>,
-        Stated { statement: stated, name, facts, calls }: &Stated,
+        Stated { statement: stated, name, facts, calls, time }: &Stated,
         merge: Option<u64>,
         context: &mut Context<Membership>,
     ) -> Result<Option<RequestSender>, CallError> {
@@ -73,6 +73,7 @@ impl Membership {
         let merge = merge || membership.swim.expects_to_join() && membership.joining.has_asked(&member.nid);
         membership.check_sender(&self.state, &stated, name, merge)?;
         drop(membership);
+        self.state.hybrid_clock.hear(*time);
         if !stated.is_passive() {
             self.drive([Input::Heard { peer: member.nid, stated }], context);
             self.handle.caller.wiring().cluster.facts.note_load(member.nid, *calls);

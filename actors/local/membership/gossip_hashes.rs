@@ -9,17 +9,14 @@ use chinwag_protocol::{
 };
 use futures_util::FutureExt as _;
 
-use super::{actor::Membership, state::MembershipState};
-use crate::{
-    runtime::task::spawn,
-    wiring::messages::{Returned, StatedHashes},
-};
+use super::actor::Membership;
+use crate::{runtime::task::spawn, wiring::messages::StatedHashes};
 
 /// The most groups that are checked for one probe. The next probe continues after them, so the cost of a probe does not
 /// depend on the number of groups.
 const MAX_CHECKED_GROUPS: usize = 64;
 
-/// A group, and the hash of the rumors that a node holds in it.
+/// A group, and the hash of the rumors and heads that a node has in it.
 pub(super) type GroupHash = (Gid, u64);
 
 impl Membership {
@@ -47,15 +44,6 @@ impl Membership {
         let now = self.state.now();
         let of_gossip = listed.into_iter().map(|gid| (gid.clone(), self.gossip.hash(&gid, now)));
         of_gossip.chain(rosters.map(|hash| (Gid::local(), hash))).collect()
-    }
-
-    /// Tells gossip when this node has had to refute an accusation. No hash shows the rumors that members have dropped meanwhile.
-    pub(super) fn notice_return(&self, membership: &mut MembershipState) {
-        let incarnation = membership.swim.incarnation();
-        if membership.incarnation.replace(incarnation).is_some_and(|before| before != incarnation) {
-            // Delivery fails if the node has ended.
-            spawn(self.handle.caller.wiring().actors.gossip.deliver(Returned).map(drop));
-        }
     }
 
     /// Passes the hashes in the probe of a peer to gossip, and compares the rosters if theirs differs.

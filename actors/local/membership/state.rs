@@ -155,8 +155,6 @@ pub(crate) struct MembershipState {
     pub(super) warned_full: bool,
     /// Whether the log has said that no member reaches this node.
     pub(super) is_out_of_reach: bool,
-    /// The incarnation of this node at the last look.
-    pub(super) incarnation: Option<Incarnation>,
     /// Whether gossip was told to enter `all`.
     pub(super) entered_all: bool,
     /// The hash of the view and the cluster when this node last looked whether they have to be saved.
@@ -220,7 +218,6 @@ impl MembershipState {
             retirement: None,
             warned_full: false,
             is_out_of_reach: false,
-            incarnation: None,
             entered_all: false,
             saved: (0, None),
             joining: Joining::new(start_of(state), remembers),

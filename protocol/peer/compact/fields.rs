@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     call::{CallError, ErrorKind},
+    clock::ClockReading,
     group::Member,
     identity::NodeAddr,
     life::MOST,
@@ -64,23 +65,23 @@ impl<'a> CompactAddress<'a> {
     }
 }
 
-/// The life, turn, cluster, former clusters and clock of a node, and the name of its cluster.
+/// The life, turn, cluster, former clusters and clock of a node, the name of its cluster, and its hybrid time.
 #[derive(Serialize, Deserialize)]
-pub(super) struct CompactStatement<'a>(u64, u32, u64, [u64; FORMER_IDS], Option<u64>, &'a str);
+pub(super) struct CompactStatement<'a>(u64, u32, u64, [u64; FORMER_IDS], Option<u64>, &'a str, Option<ClockReading>);
 
 impl<'a> CompactStatement<'a> {
     pub(super) fn of(stated: &'a Stated) -> CompactStatement<'a> {
         let Statement { incarnation: Incarnation { life, turn }, cluster, formerly, clock, .. } = stated.statement;
         let number = |cluster: Option<ClusterId>| cluster.map_or(0, ClusterId::number);
-        CompactStatement(life, turn, number(cluster), formerly.map(number), clock, stated.name.as_str())
+        CompactStatement(life, turn, number(cluster), formerly.map(number), clock, stated.name.as_str(), stated.time)
     }
 
     pub(super) fn read(self) -> Result<Stated, CallError> {
-        let CompactStatement(life, turn, cluster, formerly, clock, name) = self;
+        let CompactStatement(life, turn, cluster, formerly, clock, name, time) = self;
         exact([life, clock.unwrap_or(0)])?;
         let cluster = ClusterId::new(cluster);
         let formerly = formerly.map(ClusterId::new);
         let statement = Statement { cluster, formerly, clock, ..Statement::of(Incarnation { life, turn }) };
-        Ok(Stated { statement, name: name.into(), ..Stated::default() })
+        Ok(Stated { statement, name: name.into(), time, ..Stated::default() })
     }
 }

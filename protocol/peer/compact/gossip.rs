@@ -8,11 +8,12 @@ use serde::{Deserialize, Serialize};
 use super::fields::{CompactAddress, CompactStatement, List, bad, exact, pack};
 use crate::{
     call::{CallError, Remote, Rights},
+    clock::HybridTime,
     group::Member,
     identity::{Gid, Nid},
     packed::Packed,
     peer::{Body, Gossip, Message, Request, Shared},
-    rumor::{self, Answer, Handover, Id, MAX_OPAQUE_ID, Page, Place, Rumor, Stretch, Urgency},
+    rumor::{self, Answer, Handover, Head, Id, MAX_OPAQUE_ID, Page, Position, Rumor, Stretch, Urgency},
     value::{Text, Value},
     wire::{self, Limits},
 };
@@ -39,7 +40,7 @@ enum CompactGossipRequest<'a> {
     Push(#[serde(borrow)] CompactRumor<'a>),
     Offer(Vec<IdForm<'a>>),
     Pull(Vec<IdForm<'a>>),
-    Compare(u64, Option<IdForm<'a>>),
+    Compare(u64, Option<IdForm<'a>>, Vec<u64>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -56,13 +57,9 @@ struct CompactRumor<'a> {
     age: u64,
     is_calm: bool,
     replay: bool,
-    former: Option<(u64, u64)>,
     rights: u8,
-    place: Option<[u64; 3]>,
-    /// See [`Message::after`].
-    pause: u32,
-    /// See [`Message::stated_replayed`].
-    replayed: Option<u64>,
+    stamp: HybridTime,
+    previous: Option<Position>,
     #[serde(borrow)]
     content: CompactContent<'a>,
 }
@@ -85,8 +82,8 @@ fn at_once<S: serde::Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S
 impl<'a> IdForm<'a> {
     fn of(id: &'a Id<Nid>) -> IdForm<'a> {
         match id {
-            Id::Numbered { origin, incarnation, sequence } => {
-                IdForm::Numbered(origin.as_bytes(), *incarnation, *sequence)
+            Id::Numbered { origin, token, sequence } => {
+                IdForm::Numbered(origin.as_bytes(), *token, *sequence)
             }
             Id::Opaque(text) => IdForm::Opaque(text),
         }
@@ -94,10 +91,10 @@ impl<'a> IdForm<'a> {
 
     fn read(self) -> Result<Id<Nid>, CallError> {
         match self {
-            IdForm::Numbered(origin, life, sequence) => {
+            IdForm::Numbered(origin, token, sequence) => {
                 let origin = Nid::from_bytes(origin.try_into().map_err(bad)?);
-                let [incarnation, sequence] = exact([life, sequence])?;
-                Ok(Id::Numbered { origin, incarnation, sequence })
+                let [token, sequence] = exact([token, sequence])?;
+                Ok(Id::Numbered { origin, token, sequence })
             }
             IdForm::Opaque(text) if text.len() <= MAX_OPAQUE_ID => Ok(Id::Opaque(text.into())),
             IdForm::Opaque(_) => Err(bad("an id is too long")),
@@ -108,7 +105,7 @@ impl<'a> IdForm<'a> {
 impl<'a> CompactRumor<'a> {
     /// Returns `None` for a rumor that needs the form of reference nodes. `text` holds its arguments.
     fn of(rumor: &'a Rumor<Nid, Shared>, text: &'a mut Text) -> Option<CompactRumor<'a>> {
-        let Rumor { id, hop, age, urgency, replay, former, size, message } = rumor;
+        let Rumor { id, hop, stamp, previous, age, urgency, replay, size, message } = rumor;
         let Remote { node: None, gid, service, method } = &message.remote else { return None };
         let content = match message.short_bundle() {
             _ if id.origin().is_none() => return None,
@@ -133,17 +130,15 @@ impl<'a> CompactRumor<'a> {
             age: u64::try_from(age.as_micros()).ok()?,
             is_calm: urgency.is_calm(),
             replay: *replay,
-            former: *former,
             rights: message.rights.bits(),
-            place: message.place().map(|Place { life, previous, number }| [life, previous, number]),
-            pause: message.pause,
-            replayed: message.stated_replayed(*replay),
+            stamp: *stamp,
+            previous: *previous,
             content,
         })
     }
 
     fn read(self) -> Result<Rumor<Nid, Shared>, CallError> {
-        let CompactRumor { id, hop, age, is_calm, replay, former, rights, place, pause, replayed, content } = self;
+        let CompactRumor { id, hop, age, is_calm, replay, rights, stamp, previous, content } = self;
         let message = match content {
             CompactContent::Bundle(actor, method, count, letters) => Message::of_bundle(actor, method, count, letters),
             // a slice would keep the whole batch in memory for as long as the rumor is retained
@@ -160,18 +155,18 @@ impl<'a> CompactRumor<'a> {
                 )
             }
         };
-        let place = place.map(exact).transpose()?.map(|[life, previous, number]| Place { life, previous, number });
-        let message = Message { rights: Rights::from_bits(rights), place, pause, ..message }
-            .with_stated_replayed(replayed, replay);
+        exact([previous.unwrap_or_default().sequence])?;
+        let message = Message { rights: Rights::from_bits(rights), ..message };
         let id = id.read()?;
         id.origin().ok_or_else(|| bad("its id has no origin"))?;
         Ok(Rumor {
             id,
             hop: hop.max(1),
+            stamp,
+            previous,
             age: Duration::from_micros(age),
             urgency: if is_calm { Urgency::Calm } else { Urgency::Normal },
             replay,
-            former: former.map(|former| exact(former.into())).transpose()?.map(Into::into),
             size: message.size_as_read()?,
             message: Arc::new(message),
         })
@@ -187,8 +182,9 @@ pub(super) fn write_request(whole: &Request, arc: Option<&Handover>) -> Option<P
         rumor::Request::Push(rumor) => CompactGossipRequest::Push(CompactRumor::of(rumor, &mut text)?),
         rumor::Request::Offer(ids) => CompactGossipRequest::Offer(ids.iter().map(IdForm::of).collect()),
         rumor::Request::Pull(ids) => CompactGossipRequest::Pull(ids.iter().map(IdForm::of).collect()),
-        rumor::Request::Compare { hash, after } => CompactGossipRequest::Compare(*hash, after.as_ref().map(IdForm::of)),
-        rumor::Request::Enter { .. } => return None,
+        rumor::Request::Compare { hash, after, buckets } => {
+            CompactGossipRequest::Compare(*hash, after.as_ref().map(IdForm::of), buckets.clone())
+        }
     };
     let from = CompactAddress::of(&whole.from.as_ref()?.node);
     let stated = CompactStatement::of(&whole.stated);
@@ -203,20 +199,48 @@ pub(super) fn read_request(bytes: &[u8], last: &mut Option<Member>) -> Result<(R
         CompactGossipRequest::Push(rumor) => rumor::Request::Push(rumor.read()?),
         CompactGossipRequest::Offer(offered) => rumor::Request::Offer(ids(offered)?),
         CompactGossipRequest::Pull(wanted) => rumor::Request::Pull(ids(wanted)?),
-        CompactGossipRequest::Compare(hash, after) => {
-            rumor::Request::Compare { hash, after: after.map(IdForm::read).transpose()? }
+        CompactGossipRequest::Compare(hash, after, buckets) => {
+            rumor::Request::Compare { hash, after: after.map(IdForm::read).transpose()?, buckets }
         }
     };
     let gossip = Gossip { gid: Gid::new(gid)?, quiet, direct: false, request };
-    let stated = Some(stated.read()?).filter(|stated| !stated.statement.is_passive()).unwrap_or_default();
+    let stated = stated.read()?.for_gossip();
     Ok((Request { from: from.read_sender(last)?, stated, body: Body::Gossip(gossip) }, arc))
 }
 
 /// Rumors, and whether there are more.
 type RumorsForm<'a> = (List<CompactRumor<'a>, MAX_LISTED>, bool);
 
-/// The ids at which a page begins and ends, the first id and the last sequence of each stretch, and the hashes.
-type PageForm<'a> = ([Option<IdForm<'a>>; 2], List<(IdForm<'a>, u64), MAX_LISTED>, List<u64, { 3 * MAX_LISTED }>);
+#[derive(Serialize, Deserialize)]
+struct PageForm<'a> {
+    /// The ids at which the page begins and ends.
+    #[serde(borrow)]
+    ends: [Option<IdForm<'a>>; 2],
+    /// The first id and the last sequence of each stretch.
+    held: List<(IdForm<'a>, u64), MAX_LISTED>,
+    hashes: List<u64, { 3 * MAX_LISTED }>,
+    heads: List<HeadForm<'a>, MAX_LISTED>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct HeadForm<'a> {
+    /// The last rumor.
+    id: IdForm<'a>,
+    service: &'a str,
+    position: Position,
+}
+
+impl<'a> HeadForm<'a> {
+    fn of(Head { stream, service, position }: &'a Head<Nid>) -> HeadForm<'a> {
+        let id = IdForm::Numbered(stream.origin.as_bytes(), stream.token, position.sequence);
+        HeadForm { id, service, position: *position }
+    }
+
+    fn read(self) -> Result<Head<Nid>, CallError> {
+        let (stream, sequence) = self.id.read()?.place().ok_or_else(|| bad("a head has no stream"))?;
+        Ok(Head { stream, service: self.service.into(), position: Position { sequence, ..self.position } })
+    }
+}
 
 pub(super) fn write_answer(answer: &Answer<Nid, Shared>) -> Option<Packed> {
     match answer {
@@ -227,16 +251,16 @@ pub(super) fn write_answer(answer: &Answer<Nid, Shared>) -> Option<Packed> {
             let form: RumorsForm<'_> = (List(forms.collect::<Option<_>>()?), *more);
             Some(pack(&form))
         }
-        Answer::Differs(Page { after, held, hashes, next }) if held.len() <= MAX_LISTED => {
+        Answer::Differs(Page { after, held, hashes, next, heads }) if held.len().max(heads.len()) <= MAX_LISTED => {
             let held = held.iter().map(|stretch| match stretch {
-                Stretch::Numbered { origin, incarnation, first, last } => {
-                    (IdForm::Numbered(origin.as_bytes(), *incarnation, *first), *last)
+                Stretch::Numbered { origin, token, first, last } => {
+                    (IdForm::Numbered(origin.as_bytes(), *token, *first), *last)
                 }
                 Stretch::Opaque(text) => (IdForm::Opaque(text), 0),
             });
             let ends = [after, next].map(|id| id.as_ref().map(IdForm::of));
-            let form: PageForm<'_> = (ends, List(held.collect()), List(hashes.clone()));
-            Some(pack(&form))
+            let heads = List(heads.iter().map(HeadForm::of).collect());
+            Some(pack(&PageForm { ends, held: List(held.collect()), hashes: List(hashes.clone()), heads }))
         }
         _ => None,
     }
@@ -255,16 +279,16 @@ pub(super) fn read_rumors(bytes: &[u8]) -> Result<Answer<Nid, Shared>, CallError
 }
 
 pub(super) fn read_page(bytes: &[u8]) -> Result<Answer<Nid, Shared>, CallError> {
-    let (ends, held, List(hashes)): PageForm<'_> = postcard::from_bytes(bytes).map_err(bad)?;
+    let PageForm { ends, held, hashes: List(hashes), heads } = postcard::from_bytes(bytes).map_err(bad)?;
     let held = held.read(|(first, last)| match (first.read()?, exact([last])?) {
         (Id::Numbered { sequence, .. }, [last]) if last < sequence => Err(bad("a stretch ends before it begins")),
-        (Id::Numbered { origin, incarnation, sequence: first }, [last]) => {
-            Ok(Stretch::Numbered { origin, incarnation, first, last })
+        (Id::Numbered { origin, token, sequence: first }, [last]) => {
+            Ok(Stretch::Numbered { origin, token, first, last })
         }
         (Id::Opaque(text), _) => Ok(Stretch::Opaque(text)),
     })?;
     let [after, next] = ends.map(|id| id.map(IdForm::read).transpose());
-    Ok(Answer::Differs(Page { after: after?, held, hashes, next: next? }))
+    Ok(Answer::Differs(Page { after: after?, held, hashes, next: next?, heads: heads.read(HeadForm::read)? }))
 }
 
 #[cfg(test)]
@@ -279,27 +303,24 @@ mod tests {
         swim::{ClusterId, Incarnation, Statement},
     };
 
-    fn push(life: u64) -> Request {
+    fn push(token: u64) -> Request {
         let from = NodeAddr::new("10.0.0.7", 8080).with_prefix("/shop");
         let message = Message::new(
             vec!["é".into(), Value::Undefined, Value::Null, true.into()].into(),
             Remote::new("s", "m").of(Gid::all()),
         );
-        let message = Arc::new(
-            message
-                .with_rights(Rights::TOOL)
-                .at(Some(Place { life: 5, previous: 1, number: 2 }))
-                .after(Duration::from_secs(3)),
-        );
-        let id = Id::Numbered { origin: from.key(), incarnation: life, sequence: 2 };
+        let message = Arc::new(message.with_rights(Rights::TOOL));
+        let id = Id::Numbered { origin: from.key(), token, sequence: 2 };
         let size = message.size().unwrap();
         let age = Duration::from_micros(9);
         let urgency = Urgency::Calm;
-        let former = Some((4, 1));
-        let request = rumor::Request::Push(Rumor { id, hop: 3, age, urgency, replay: true, former, size, message });
+        let stamp = HybridTime::new(u64::MAX);
+        let previous = Some(Position::default().then(HybridTime::new(7), 2, true));
+        let request =
+            rumor::Request::Push(Rumor { id, hop: 3, stamp, previous, age, urgency, replay: true, size, message });
         let statement =
             Statement { cluster: ClusterId::new(8), clock: Some(6), ..Statement::of(Incarnation { life: 5, turn: 1 }) };
-        let stated = Stated { statement, name: "west".into(), ..Stated::default() };
+        let stated = Stated { statement, name: "west".into(), time: "8/9".parse().ok(), ..Stated::default() };
         Request {
             from: Some(from.into()),
             stated,

@@ -1,32 +1,36 @@
-//! [`OriginState`]: the own rumors that wait for the [`Window`].
+//! [`OriginState`]: the own rumors that wait for the [`Window`], or for the clocks of members.
+//!
+//! A script can put a group on nodes that have never met. Each of these stamps its stay by its own clock, which may be ahead of the
+//! origin's. Before its first rumor after a private edit, an origin therefore reads the clocks of the members that answer.
 
-use std::{collections::VecDeque, time::Duration};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use super::{
-    interface::{Context, Host, Output, Question},
-    milestones::Milestones,
-    writes::Writes,
-};
+use super::interface::{Context, Host, Output, Question};
 use crate::{
+    clock::HybridTime,
     peer_id::PeerId,
-    rumor::{Id, Place, Window},
+    rumor::{Content, Head, Window},
 };
 
 /// The most rumors of a group that wait to start. A guess: more than a node admits calls.
 const MAX_WAITING: usize = 8_192;
 
+/// The most questions for clocks under way. A guess.
+const MAX_OPEN_CLOCKS: usize = 256;
+
 #[derive(Debug)]
 pub(super) struct OriginState<P, W> {
     pub window: Window<P>,
-    pub milestones: Milestones,
-    pub writes: Writes,
-    pub last_replayed: Option<Id<P>>,
-    /// Whether a peer has answered a push of the last rumor.
-    pub is_taken: bool,
     /// Whether anything has happened that may let a rumor start, or make a question due.
     pub has_changed: bool,
     waiting: VecDeque<UnstartedRumor<W>>,
-    questions: VecDeque<(P, Place)>,
+    questions: VecDeque<(P, u64)>,
+    /// The last mark of the window that members were asked about, and the heads of the own streams at that mark.
+    marked: (u64, Arc<[Head<P>]>),
+    /// The private edit after which the clocks were last read.
+    clocks_read_after: HybridTime,
+    unread_clocks: Vec<P>,
+    open_clocks: usize,
 }
 
 #[derive(Debug)]
@@ -39,13 +43,13 @@ impl<P, W> Default for OriginState<P, W> {
     fn default() -> Self {
         OriginState {
             window: Window::default(),
-            milestones: Milestones::default(),
-            writes: Writes::default(),
-            last_replayed: None,
-            is_taken: false,
             has_changed: false,
             waiting: VecDeque::new(),
             questions: VecDeque::new(),
+            marked: (0, Arc::default()),
+            clocks_read_after: HybridTime::ZERO,
+            unread_clocks: Vec::new(),
+            open_clocks: 0,
         }
     }
 }
@@ -65,8 +69,14 @@ impl<P: PeerId, W> OriginState<P, W> {
         !self.waiting.is_empty()
     }
 
+    /// Notes that a question for a clock has ended.
+    pub(super) fn note_clock_read(&mut self) {
+        self.open_clocks = self.open_clocks.saturating_sub(1);
+        self.has_changed = true;
+    }
+
     /// Returns a rumor that may start, or else a question that is due.
-    pub(super) fn poll<T, M>(&mut self, context: &Context<'_, P, M, impl Host<P, T, W>>) -> Option<Output<P, T, W>> {
+    pub(super) fn poll<M: Content>(&mut self, context: &Context<'_, P, M, impl Host<P, W>>) -> Option<Output<P, W>> {
         if self.has_changed {
             if let Some(rumor) = self.next_to_start(context) {
                 return Some(Output::Start(rumor));
@@ -75,11 +85,21 @@ impl<P: PeerId, W> OriginState<P, W> {
             self.window.expire(context.now, &context.gossip.config);
             self.questions.extend(self.window.questions(context.now, |member| context.host.is_member(*member)));
         }
+        if self.open_clocks < MAX_OPEN_CLOCKS
+            && let Some(to) = self.unread_clocks.pop()
+        {
+            self.open_clocks += 1;
+            return Some(Output::Ask { to, question: Question::Clock });
+        }
         let (to, mark) = self.questions.pop_front()?;
-        Some(Output::Ask { to, question: Question::Progress { mark, age: self.window.pause(context.now) } })
+        if self.marked.0 != mark {
+            let retained = context.host.clock(context.now).saturating_sub(context.gossip.config.retained_age);
+            self.marked = (mark, context.gossip.ledger.open_heads().filter(|head| head.position.stamp >= retained).collect());
+        }
+        Some(Output::Ask { to, question: Question::Progress { mark, heads: self.marked.1.clone() } })
     }
 
-    fn next_to_start<T, M>(&mut self, context: &Context<'_, P, M, impl Host<P, T, W>>) -> Option<W> {
+    fn next_to_start<M: Content>(&mut self, context: &Context<'_, P, M, impl Host<P, W>>) -> Option<W> {
         let Context { now, gossip, host } = context;
         while host.is_abandoned(&self.waiting.front()?.rumor) {
             self.waiting.pop_front();
@@ -88,9 +108,14 @@ impl<P: PeerId, W> OriginState<P, W> {
             let all = (0..host.len()).map(|place| host.peer(place));
             all.filter(|member| *member != gossip.me && !host.is_reference(*member))
         };
+        if host.private_edit() > self.clocks_read_after {
+            self.clocks_read_after = host.private_edit();
+            self.unread_clocks = members().collect();
+        }
+        let has_read_clocks = self.unread_clocks.is_empty() && self.open_clocks == 0;
         // a node that stops has no time for a slow member, which gets the last rumors from the others
         let is_due = self.waiting.front()?.due.is_some_and(|due| due <= *now) || host.is_stopping();
-        let is_admitted = self.window.admits(*now, &gossip.config, members) || is_due;
+        let is_admitted = (self.window.admits(*now, &gossip.config, members) && has_read_clocks) || is_due;
         if !is_admitted || self.window.waits_for_itself(*now, host.own_progress(), host.stall_time()) {
             return None;
         }

@@ -12,7 +12,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use crate::rumor::{GossipConfig, Place};
+use crate::rumor::GossipConfig;
 
 /// The pause before a member is asked again that is behind. A guess.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -50,8 +50,8 @@ pub enum Progress {
 /// The own rumors of a node in one group.
 #[derive(Debug)]
 pub struct Window<P> {
-    /// The place of the next own rumor, and when the last one was started.
-    next: Place,
+    /// The number of own rumors, and when the last one was started.
+    next: u64,
     last_start: Duration,
     /// The rumors of all origins that this node has had.
     total: Amount,
@@ -68,8 +68,8 @@ pub struct Window<P> {
 
 #[derive(Debug)]
 struct PollRound<P> {
-    /// The place after the last rumor that the members are asked about.
-    mark: Place,
+    /// The number of own rumors that the members are asked about.
+    mark: u64,
     total: Amount,
     began: Duration,
     open: BTreeMap<P, PolledMember>,
@@ -119,25 +119,14 @@ impl<P> Default for Window<P> {
 }
 
 impl<P: Copy + Ord> Window<P> {
-    /// Returns the place of an own rumor that is started now.
-    pub fn place(&self, now: Duration, life: u64, config: &GossipConfig) -> Place {
-        let next = if self.next.life == life { self.next } else { Place { life, previous: 0, number: 0 } };
-        if self.pause(now) > config.retained_age { Place { previous: 0, ..next } } else { next }
-    }
-
-    /// Returns the place after the last own rumor, while members can still get that rumor.
-    pub fn mark(&self, now: Duration, config: &GossipConfig) -> Option<Place> {
-        Some(self.place(now, self.next.life, config)).filter(|place| place.previous > 0)
-    }
-
     /// Returns the time since the last own rumor.
-    pub fn pause(&self, now: Duration) -> Duration {
+    fn pause(&self, now: Duration) -> Duration {
         now.saturating_sub(self.last_start)
     }
 
     /// Notes an own rumor.
-    pub fn started(&mut self, now: Duration, (place, sequence): (Place, u64), messages: u64, bytes: usize) {
-        self.next = place.after(sequence, messages);
+    pub fn started(&mut self, now: Duration, bytes: usize) {
+        self.next += 1;
         self.last_start = now;
         self.since.get_or_insert(self.total);
         self.received(bytes);
@@ -156,7 +145,7 @@ impl<P: Copy + Ord> Window<P> {
         })
     }
 
-    /// Ends all questions once no member can get an own rumor any more. One that has entered since would take them for a gap.
+    /// Ends all questions once no member can get an own rumor any more.
     pub(super) fn expire(&mut self, now: Duration, config: &GossipConfig) {
         if self.pause(now) > config.retained_age {
             self.since = None;
@@ -203,8 +192,8 @@ impl<P: Copy + Ord> Window<P> {
         Some((*round.open.keys().next()?, round.began))
     }
 
-    /// Returns the members to ask now, each with the place after the last rumor that it should have.
-    pub fn questions(&mut self, now: Duration, is_member: impl Fn(&P) -> bool) -> Vec<(P, Place)> {
+    /// Returns the members to ask now, each with the number of own rumors that it should have.
+    pub fn questions(&mut self, now: Duration, is_member: impl Fn(&P) -> bool) -> Vec<(P, u64)> {
         let Some(PollRound { mark, open, .. }) = &mut self.round else { return self.recheck(now, is_member) };
         open.retain(|member, _| is_member(member));
         let room = MAX_OPEN_QUESTIONS.saturating_sub(open.values().filter(|asked| asked.due.is_none()).count());
@@ -226,7 +215,7 @@ impl<P: Copy + Ord> Window<P> {
 
     /// Asks the members that are left behind about the last own rumor. The next round may be far off, and a member that has
     /// returned by then must not find the origin running ahead of it.
-    fn recheck(&mut self, now: Duration, is_member: impl Fn(&P) -> bool) -> Vec<(P, Place)> {
+    fn recheck(&mut self, now: Duration, is_member: impl Fn(&P) -> bool) -> Vec<(P, u64)> {
         if self.next_recheck().is_none_or(|due| now < due) {
             return Vec::new();
         }
@@ -239,7 +228,7 @@ impl<P: Copy + Ord> Window<P> {
     pub fn answered(
         &mut self,
         now: Duration,
-        (member, mark): (P, Place),
+        (member, mark): (P, u64),
         progress: Progress,
         stall_time: Duration,
     ) -> bool {
@@ -280,11 +269,7 @@ mod tests {
     fn send(window: &mut Window<u8>, now: Duration) -> usize {
         let config = GossipConfig { retained_count: 40, ..GossipConfig::default() };
         let start = |_: &usize| {
-            let place = window.place(now, 1, &config);
-            window
-                .admits(now, &config, || 1..=2)
-                .then(|| window.started(now, (place, place.previous + 1), 1, 10))
-                .is_some()
+            window.admits(now, &config, || 1..=2).then(|| window.started(now, 10)).is_some()
         };
         (0..100).take_while(start).count()
     }
@@ -347,18 +332,14 @@ mod tests {
     #[test]
     fn a_member_that_returns_between_two_rounds_is_waited_for_in_the_next() {
         let config = GossipConfig { retained_count: 40, ..GossipConfig::default() };
-        let start_one = |window: &mut Window<u8>, now| {
-            let place = window.place(now, 1, &config);
-            window.started(now, (place, place.previous + 1), 1, 10);
-        };
         let mut window = Window::default();
         for _ in 0..10 {
-            start_one(&mut window, Duration::ZERO);
+            window.started(Duration::ZERO, 10);
         }
         assert!(window.admits(Duration::ZERO, &config, || 1..=2));
         assert!(!ask(&mut window, Duration::ZERO, Progress::Silent) && ask(&mut window, STALL, Progress::Silent));
         let later = STALL * 2;
-        start_one(&mut window, later);
+        window.started(later, 10);
         ask(&mut window, later, Progress::Reached);
         assert!(window.questions(later, |_| true).is_empty());
         assert!(send(&mut window, later) > 0);

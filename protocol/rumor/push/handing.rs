@@ -26,7 +26,7 @@ use crate::{
     rumor::{
         Context, Output, Token, View,
         gossip::Gossip,
-        history::store::HeldRumor,
+        store::HeldRumor,
         message::{Answer, Content, Id, Request, Size},
         repair::arriving::LONG_PUSH,
         turn::Turn,

@@ -12,8 +12,8 @@ use crate::{
     rumor::{
         Output, Token,
         gossip::Gossip,
-        history::store::{HeldRumor, RumorSource},
         message::{Content, Id, Request, Rumor, Size},
+        store::{HeldRumor, RumorSource},
         turn::Turn,
     },
     time::{Micros, micros},
@@ -67,7 +67,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             if let Some(waiting) = traffic.next_waiting() {
                 self.spread(turn, waiting);
                 // rumors are held beyond the bounds only while they wait
-                self.store.trim(&self.config);
+                self.trim_store();
             } else if !room || !self.ask_origin(turn) {
                 break;
             }
@@ -104,7 +104,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
             let first = self.last_request + 1;
             self.spread_all_calm(turn);
-            self.store.trim(&self.config);
+            self.trim_store();
             let requests = first..=self.last_request;
             if let Some(traffic) = self.traffic.as_deref_mut()
                 && !requests.is_empty()
@@ -195,7 +195,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     pub(crate) fn spread(&mut self, turn: &mut Turn<'_, P, M>, QueuedRumor { id, size, from, arc }: QueuedRumor<P>) {
         let Some(held) = self.store.get_mut(&id) else {
-            // It became too old while it waited, or was reissued.
+            // It became too old while it waited.
             if arc.is_none() && id.origin() == Some(self.me) {
                 self.traffic_mut().settle(&id, turn.out);
             }
@@ -232,9 +232,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 pushes
             }
         };
-        if let Id::Numbered { incarnation, sequence, .. } = id {
+        if let Id::Numbered { token, sequence, .. } = id {
             // One more than there are pushes, settled below, so that a rumor without peers settles, too.
-            self.traffic_mut().own.insert((*incarnation, *sequence), pushes + 1);
+            self.traffic_mut().own.insert((*token, *sequence), pushes + 1);
         }
         self.traffic_mut().settle(id, turn.out);
     }
@@ -404,10 +404,11 @@ pub(crate) fn outgoing_rumor<P: Clone, M: Clone>(id: &Id<P>, held: &HeldRumor<P,
     Rumor {
         id: id.clone(),
         hop: held.hop.saturating_add(1),
+        stamp: held.stamp,
+        previous: held.previous,
         age: held.age(now),
         urgency: held.urgency,
         replay: held.replay,
-        former: held.former,
         size: held.size,
         message: held.message.clone(),
     }

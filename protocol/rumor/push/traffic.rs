@@ -12,7 +12,7 @@ use crate::{
     rumor::{
         Output, Timer, Token,
         doubts::Doubts,
-        message::{Extent, Id, Size},
+        message::{Id, Size},
         repair::wants::Wants,
     },
     time::{Micros, micros},
@@ -37,8 +37,6 @@ pub(crate) struct Traffic<P> {
     pub(crate) wants: Wants<P>,
     /// Boxed, because a node rarely has any.
     pub(crate) doubts: Option<Box<Doubts<P>>>,
-    /// The rumors that the node neither runs nor may skip in silence, until its flow reports them.
-    pub(crate) doubtful: Vec<(Id<P>, Extent)>,
     pub(crate) queue: VecDeque<QueuedRumor<P>>,
     /// The calm rumors of others, which wait to be spread together.
     pub(crate) calm: VecDeque<QueuedRumor<P>>,
@@ -57,7 +55,7 @@ pub(crate) struct Traffic<P> {
     /// The requests under way. There are at most a few times [`GossipConfig::requests`](crate::rumor::GossipConfig::requests), so
     /// that a search through them is short.
     pub(crate) sent: Vec<(u64, SentRequest<P>)>,
-    /// The number of pushes without an answer for each own rumor that has not settled, by life and sequence. It is 0
+    /// The number of pushes without an answer for each own rumor that has not settled, by token and sequence. It is 0
     /// while the rumor waits in the queue.
     pub(crate) own: BTreeMap<(u64, u64), usize>,
 }
@@ -164,7 +162,6 @@ impl<P> Default for Traffic<P> {
         Traffic {
             wants: Wants::default(),
             doubts: None,
-            doubtful: Vec::new(),
             queue: VecDeque::new(),
             calm: VecDeque::new(),
             young: Vec::new(),
@@ -187,7 +184,6 @@ impl<P: Copy + Ord> Traffic<P> {
             && self.far_offers.is_empty()
             && self.sent.is_empty()
             && self.own.is_empty()
-            && self.doubtful.is_empty()
             && self.doubts.as_deref().is_none_or(Doubts::is_empty)
     }
 
@@ -269,12 +265,12 @@ impl<P: Copy + Ord> Traffic<P> {
 
     /// Notes that a push of an own rumor has ended.
     pub(crate) fn settle<M>(&mut self, id: &Id<P>, out: &mut Vec<Output<P, M>>) {
-        if let Id::Numbered { incarnation, sequence, .. } = id
-            && let Some(pushes) = self.own.get_mut(&(*incarnation, *sequence))
+        if let Id::Numbered { token, sequence, .. } = id
+            && let Some(pushes) = self.own.get_mut(&(*token, *sequence))
         {
             *pushes = pushes.saturating_sub(1);
             if *pushes == 0 {
-                self.own.remove(&(*incarnation, *sequence));
+                self.own.remove(&(*token, *sequence));
                 out.push(Output::Settled { id: id.clone() });
             }
         }

@@ -6,7 +6,7 @@ use crate::{
     peer_id::PeerId,
     rumor::{
         gossip::Gossip,
-        history::store::Served,
+        store::Served,
         message::{Content, Id, Size},
         push::{arcs::Handover, traffic::SentRequest},
         turn::Turn,
@@ -75,8 +75,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    /// Notes that a long push is still under way. Its peer can tell how long it has taken only from a request that has
-    /// [overtaken](crate::rumor::Transits) it, so a probe does that unless another request has.
+    /// Notes that a long push is still under way. A probe shows whether its peer answers, unless another request has.
     pub(crate) fn note_long_push(&mut self, turn: &mut Turn<'_, P, M>, push: &SentRequest<P>) {
         if let Some(id) = push.what.id() {
             self.note_hop(turn.now, id, turn.now.saturating_sub(push.at));

@@ -12,7 +12,10 @@ use crate::{
         Output, Timer, Token,
         gossip::Gossip,
         message::{Answer, Content, Id, Page, Request, Stretch},
-        push::{choice::choose, traffic::RequestKind},
+        push::{
+            choice::{choose, following},
+            traffic::RequestKind,
+        },
         turn::Turn,
     },
     time::{Micros, micros},
@@ -42,17 +45,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let after = interval.mul_f64(turn.chance.random_range(0.9..1.1));
         self.set_tick(turn, after);
         self.expire(turn.now);
-        self.thin_out_cursors(turn);
         if let Some(doubts) = self.doubts() {
             doubts.tick(micros(turn.now));
         }
-        self.begin_inquiry(turn, None);
-        self.ask_witnesses(turn);
-        if !self.looks_for_rumors() && !self.hands_out_rumors() {
+        if !self.is_in_group() && !self.hands_out_rumors() {
             return self.schedule.rest();
         }
-        let is_entering = self.is_in_group() && !self.has_entered();
-        if stretch > 1 || is_entering || self.would_only_find_traffic(turn.now) {
+        if stretch > 1 || self.would_only_find_traffic(turn.now) {
             return;
         }
         // Usually one peer is drawn. A reference node cannot compare: it is sent what it may have missed, and another
@@ -75,13 +74,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Returns whether this node holds rumors of its own, which members may lack. Outside the group, it compares only for these.
     fn hands_out_rumors(&self) -> bool {
-        self.store.between(None, None).any(|id| id.origin() == Some(self.me))
+        self.store.own(self.me).next().is_some()
     }
 
     /// Notes that a peer holds other rumors. That is no sign of loss outside the group, where a node holds only a few.
     fn note_difference(&mut self, turn: &mut Turn<'_, P, M>) {
         self.schedule.note_difference();
-        if self.looks_for_rumors() && !self.schedule.is_fruitless() {
+        if self.is_in_group() && !self.schedule.is_fruitless() {
             self.tick_within(turn, 0.9..1.0);
         } else {
             self.schedule.same();
@@ -103,11 +102,28 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.request_page(peer, after, turn.out);
     }
 
+    /// Compares with a member at once, because this node has entered the group and may lack what it is owed. If the two agree, the group
+    /// is new or has been quiet, and further comparisons are rare.
+    pub(crate) fn enter(&mut self, turn: &mut Turn<'_, P, M>, through: Option<P>) {
+        if !self.is_in_group() {
+            return;
+        }
+        if self.store.len() > 0 || !self.ledger.is_empty() || self.config.replay {
+            self.quicken_comparisons(turn);
+        } else {
+            self.rest(turn);
+        }
+        let mut peers = through.into_iter().chain(following(turn.view, self.me, DRAWN_PEERS, None));
+        if let Some(peer) = peers.find(|peer| *peer != self.me && !turn.view.is_reference(*peer)) {
+            self.compare_with(turn, peer);
+        }
+    }
+
     /// Handles the statement of a peer that it holds something else.
     pub(crate) fn differs(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
         let since = micros(turn.now).saturating_sub(self.schedule.compared);
         let usable =
-            peer != self.me && !turn.view.is_reference(peer) && self.has_entered() && !self.schedule.is_fruitless();
+            peer != self.me && !turn.view.is_reference(peer) && self.is_in_group() && !self.schedule.is_fruitless();
         if usable && since >= micros(self.tick_length()) && !self.would_only_find_traffic(turn.now) {
             self.tick_within(turn, 0.9..1.0);
             self.compare_with(turn, peer);
@@ -122,7 +138,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Notes that the group has had no rumor, so that there is nothing to compare.
-    pub(crate) fn rest(&mut self, turn: &mut Turn<'_, P, M>) {
+    fn rest(&mut self, turn: &mut Turn<'_, P, M>) {
         self.schedule.rest();
         let longest = self.tick_length() * self.schedule.ticks(turn.view.len(), &self.config);
         let after = longest.mul_f64(turn.chance.random_range(0.5..1.0));
@@ -146,7 +162,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     pub(crate) fn request_page(&self, to: P, after: Option<Id<P>>, out: &mut Vec<Output<P, M>>) {
         let token = Token { number: self.last_request };
-        out.push(Output::Send { token, to, request: Request::Compare { hash: self.store.hash(), after } });
+        let hash = self.store.hash().wrapping_add(self.ledger.digest());
+        out.push(Output::Send { token, to, request: Request::Compare { hash, after, buckets: self.ledger.buckets() } });
     }
 
     pub(crate) fn compared(&mut self, turn: &mut Turn<'_, P, M>, from: P, answer: Answer<P, M>) {
@@ -177,7 +194,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(crate) fn comparison_failed(&mut self, turn: &mut Turn<'_, P, M>) {
         self.comparison = 0;
         self.schedule.failed();
-        if self.looks_for_rumors() {
+        if self.is_in_group() {
             return;
         }
         self.schedule.note_difference();
@@ -207,7 +224,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 self.compare_after = None;
                 self.schedule.note_agreement();
             }
-            Answer::Seen(history) if self.performed_formerly().is_some() => self.witness_answered(turn, from, &history),
             _ => {}
         }
     }
@@ -215,12 +231,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Handles a page of what a peer holds: pulls what this node lacks, and offers what the peer lacks. Returns where the next page begins.
     fn compare(&mut self, turn: &mut Turn<'_, P, M>, from: P, page: Page<P>) -> Option<Id<P>> {
         self.compare_messages(turn, &page);
-        self.report_used_number(turn, &page);
-        let Page { after, held, next, .. } = page;
-        let own = |stretch: &&Stretch<P>| matches!(stretch, Stretch::Numbered { origin, .. } if *origin == self.me);
-        // the last one is of the latest life
-        if let Some(Stretch::Numbered { incarnation, last, .. }) = held.iter().rev().find(own) {
-            self.note_own(turn, *incarnation, *last);
+        let Page { after, held, next, heads, .. } = page;
+        if self.take_heads(turn.view, &heads) {
+            self.quicken_comparisons(turn);
         }
         let mut lacking = Vec::new();
         let since = self.arriving_since(turn.now);
@@ -244,12 +257,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             self.schedule.quicken();
         }
         let sources = self.sources(turn, from);
-        // a page does not show whether the peer lists a guest
-        let wanted = if self.stay.is_guest() { Default::default() } else { held };
-        for stretch in wanted {
+        for stretch in held {
             match stretch {
                 Stretch::Opaque(text) => self.note_holders(turn, &Id::Opaque(text), &sources, Discovery::Compared),
-                Stretch::Numbered { origin, incarnation, first, last } => {
+                Stretch::Numbered { origin, token, first, last } => {
                     for sequence in first..=last {
                         // A stretch of any length takes a few bytes, so handling it is bounded separately.
                         if room == 0 {
@@ -258,7 +269,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                         room -= 1;
                         self.note_holders(
                             turn,
-                            &Id::Numbered { origin, incarnation, sequence },
+                            &Id::Numbered { origin, token, sequence },
                             &sources,
                             Discovery::Compared,
                         );
@@ -303,9 +314,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 fn is_below<P: Ord>(stretch: &Stretch<P>, id: &Id<P>) -> bool {
     match (stretch, id) {
         (
-            Stretch::Numbered { origin, incarnation, last, .. },
-            Id::Numbered { origin: of, incarnation: life, sequence },
-        ) => (origin, incarnation, last) < (of, life, sequence),
+            Stretch::Numbered { origin, token, last, .. },
+            Id::Numbered { origin: of, token: other, sequence },
+        ) => (origin, token, last) < (of, other, sequence),
         (Stretch::Opaque(text), Id::Opaque(other)) => text < other,
         (Stretch::Numbered { .. }, Id::Opaque(_)) => true,
         (Stretch::Opaque(_), Id::Numbered { .. }) => false,
@@ -316,9 +327,9 @@ fn is_below<P: Ord>(stretch: &Stretch<P>, id: &Id<P>) -> bool {
 fn holds<P: Ord>(stretch: &Stretch<P>, id: &Id<P>) -> bool {
     match (stretch, id) {
         (
-            Stretch::Numbered { origin, incarnation, first, .. },
-            Id::Numbered { origin: of, incarnation: life, sequence },
-        ) => origin == of && incarnation == life && first <= sequence,
+            Stretch::Numbered { origin, token, first, .. },
+            Id::Numbered { origin: of, token: other, sequence },
+        ) => origin == of && token == other && first <= sequence,
         (Stretch::Opaque(text), Id::Opaque(other)) => text == other,
         _ => false,
     }

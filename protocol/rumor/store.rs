@@ -6,10 +6,11 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use crate::{
+    clock::HybridTime,
     peer_id::PeerId,
     rumor::{
-        config::GossipConfig,
         message::{Content, Id, Page, Rumor, Size, Stretch, Urgency, stable_hash},
+        streams::Position,
     },
     time::Micros,
 };
@@ -21,11 +22,14 @@ const MAX_UNHASHED: u32 = 32;
 pub(crate) struct HeldRumor<P, M> {
     pub(crate) message: M,
     pub(crate) hop: u32,
+    pub(crate) stamp: HybridTime,
+    pub(crate) previous: Option<Position>,
+    /// When it was started, by its age.
     pub(crate) born: Micros,
     pub(crate) urgency: Urgency,
     pub(crate) replay: bool,
-    pub(crate) former: Option<(u64, u64)>,
     pub(crate) source: RumorSource,
+    pub(crate) custody: Custody,
     /// The hash of the id and the message, once it has been needed.
     pub(crate) hash: OnceLock<u64>,
     pub(crate) size: Size,
@@ -61,14 +65,25 @@ pub(crate) struct BirthLimits {
 /// Where a held rumor comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RumorSource {
-    /// This node started it since its own start.
+    /// This node started it.
     Own,
-    /// A peer sent it, and its id was marked as seen for it.
+    /// A peer sent it, and it was new.
     Relay,
-    /// A peer sent it, and the former process of this node had marked its id.
+    /// A peer sent it after this node had run or skipped its id.
     Regained,
     /// Its origin was asked, and has no other rumor with this id.
     Verified,
+}
+
+/// Who else has an own rumor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Custody {
+    /// No peer has answered its push.
+    Alone,
+    /// A peer has answered.
+    Taken,
+    /// A member that stays has it, or the file for the next process does.
+    Confirmed,
 }
 
 #[derive(Clone, Debug)]
@@ -152,28 +167,22 @@ impl<P: PeerId, M: Content> Store<P, M> {
         Some(*held)
     }
 
-    /// Drops the oldest rumors until count and bytes are within bounds, except those that still have to be spread and
-    /// the last one.
-    pub(crate) fn trim(&mut self, config: &GossipConfig) {
-        self.trim_to(1..=config.retained_count, config.retained_bytes);
-    }
-
     /// Drops the oldest rumors until the rest fit `count` and `bytes`, except those that still have to be spread. The
-    /// start of `count` stays whatever its size.
-    pub(crate) fn trim_to(&mut self, count: RangeInclusive<usize>, bytes: usize) {
+    /// start of `count` stays whatever its size. `note` gets the id of each that is dropped.
+    pub(crate) fn trim_to(&mut self, count: RangeInclusive<usize>, bytes: usize, mut note: impl FnMut(&Id<P>)) {
         while self.held.len() > *count.start() && (self.held.len() > *count.end() || self.bytes > bytes) {
             let oldest = self.by_birth.iter().map(|(_, id)| id).find(|id| !self.is_waiting(id)).cloned();
-            match oldest {
-                Some(id) => drop(self.remove(&id)),
-                None => return,
-            }
+            let Some(id) = oldest else { return };
+            self.remove(&id);
+            note(&id);
         }
     }
 
-    /// Drops the rumors that were born before their limit.
-    pub(crate) fn expire(&mut self, limits: BirthLimits) {
+    /// Drops the rumors that were born before their limit. `note` gets the id of each.
+    pub(crate) fn expire(&mut self, limits: BirthLimits, mut note: impl FnMut(&Id<P>)) {
         for id in Vec::from_iter(self.born_before(limits).cloned()) {
             self.remove(&id);
+            note(&id);
         }
         self.complete_hash();
     }
@@ -196,9 +205,18 @@ impl<P: PeerId, M: Content> Store<P, M> {
         self.held.get(id).is_some_and(|held| held.waiting)
     }
 
-    /// Iterates over the rumors that this node has started.
-    pub(crate) fn own(&self) -> impl Iterator<Item = &HeldRumor<P, M>> {
-        self.held.values().map(|held| &**held).filter(|held| held.source == RumorSource::Own)
+    /// Iterates over the rumors that the node `me` has started, ascending.
+    pub(crate) fn own(&self, me: P) -> impl Iterator<Item = (&Id<P>, &HeldRumor<P, M>)> {
+        let id = |number| Id::Numbered { origin: me, token: number, sequence: number };
+        let of_origin = self.held.range(id(0)..=id(u64::MAX)).map(|(id, held)| (id, &**held));
+        of_origin.filter(|(_, held)| held.source == RumorSource::Own)
+    }
+
+    pub(crate) fn range_mut(
+        &mut self,
+        ids: RangeInclusive<Id<P>>,
+    ) -> impl Iterator<Item = (&Id<P>, &mut HeldRumor<P, M>)> {
+        self.held.range_mut(ids).map(|(id, held)| (id, &mut **held))
     }
 
     /// Iterates over the ids, the youngest first.
@@ -219,9 +237,9 @@ impl<P: PeerId, M: Content> Store<P, M> {
         for id in self.between(after.as_ref(), None).filter(|id| !self.is_arriving(id, since)) {
             let joined = match (held.last_mut(), id) {
                 (
-                    Some(Stretch::Numbered { origin, incarnation, last, .. }),
-                    Id::Numbered { origin: same, incarnation: life, sequence },
-                ) if origin == same && incarnation == life && last.checked_add(1) == Some(*sequence) => {
+                    Some(Stretch::Numbered { origin, token, last, .. }),
+                    Id::Numbered { origin: same, token: other, sequence },
+                ) if origin == same && token == other && last.checked_add(1) == Some(*sequence) => {
                     *last = *sequence;
                     true
                 }
@@ -233,9 +251,9 @@ impl<P: PeerId, M: Content> Store<P, M> {
                     break;
                 }
                 held.push(match id {
-                    Id::Numbered { origin, incarnation, sequence } => Stretch::Numbered {
+                    Id::Numbered { origin, token, sequence } => Stretch::Numbered {
                         origin: *origin,
-                        incarnation: *incarnation,
+                        token: *token,
                         first: *sequence,
                         last: *sequence,
                     },
@@ -245,7 +263,7 @@ impl<P: PeerId, M: Content> Store<P, M> {
             end = Some(id);
         }
         let hashes = held.iter().flat_map(Stretch::thirds).map(|(ids, _)| self.sum(ids).0).collect();
-        Page { after, held, hashes, next }
+        Page { after, held, hashes, next, heads: Vec::new() }
     }
 
     /// Returns the ids in those parts of a peer's page that are held here completely, and with another hash.
@@ -289,7 +307,7 @@ impl<P: PeerId, M: Content> HeldRumor<P, M> {
 
     /// Holds a rumor that does not have to be spread.
     pub(crate) fn new(rumor: Rumor<P, M>, born: Micros, source: RumorSource) -> Self {
-        let Rumor { id: _, hop, age: _, urgency, replay, former, size, message } = rumor;
+        let Rumor { id: _, hop, stamp, previous, age: _, urgency, replay, size, message } = rumor;
         let hash = OnceLock::new();
         HeldRumor {
             message,
@@ -297,8 +315,10 @@ impl<P: PeerId, M: Content> HeldRumor<P, M> {
             born,
             urgency,
             replay,
-            former,
+            stamp,
+            previous,
             source,
+            custody: Custody::Alone,
             hash,
             size,
             waiting: Default::default(),

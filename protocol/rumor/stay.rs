@@ -1,0 +1,86 @@
+//! [`Stay`]: one unbroken time of a node in a group. Its stamp says which rumors the node is [owed](super::streams).
+//!
+//! | the stay begins when | its stamp is |
+//! |---|---|
+//! | the node's view lists it by an edit | that of the edit |
+//! | the node's view lists it because it has declared the group | the birth of its process |
+//! | a peer sends it a rumor, and the view that it has put itself omits it | that of its put |
+//! | a peer sends it a rumor, and the view that it has from others omits it | that of the rumor |
+//!
+//! No stamp is lower than the birth of the node's state, and none ever changes. A stay ends with a shared removal or a deletion. It
+//! outlasts failures, private removals, and restarts from a data directory.
+
+use std::time::Duration;
+
+use crate::{
+    clock::{Birth, HybridTime},
+    tenure::Tenure,
+};
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Stay {
+    /// When the [`Tenure`] began that the standing belongs to.
+    tenure: Option<Duration>,
+    standing: Standing,
+    /// See [`Birth::certain`].
+    certain: HybridTime,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Standing {
+    /// No request brings the node in.
+    Removed,
+    /// The node has a view, and cannot stamp a stay before its birth.
+    Unborn,
+    /// The node is outside until a peer treats it as a member.
+    Unlisted { own_put: Option<HybridTime>, born: HybridTime },
+    Inside { since: HybridTime },
+}
+
+impl Stay {
+    /// Returns the stay with which a process starts, if it has one.
+    pub(super) const fn at_start(since: Option<HybridTime>) -> Stay {
+        let standing = match since {
+            Some(since) => Standing::Inside { since },
+            None => Standing::Removed,
+        };
+        Stay { tenure: Some(Duration::ZERO), standing, certain: HybridTime::ZERO }
+    }
+
+    /// Returns the stamp of the stay, or `None` if the node is outside.
+    pub(super) const fn since(&self) -> Option<HybridTime> {
+        match self.standing {
+            Standing::Inside { since } => Some(since),
+            Standing::Removed | Standing::Unborn | Standing::Unlisted { .. } => None,
+        }
+    }
+
+    /// Returns the stamp from which on the rumors of the stay are beyond doubt. A founder has been there before all of them.
+    pub(super) fn certain(&self) -> HybridTime {
+        if self.since() == Some(HybridTime::ZERO) { HybridTime::ZERO } else { self.certain }
+    }
+
+    pub(super) fn awaits_birth(&self) -> bool {
+        self.standing == Standing::Unborn
+    }
+
+    pub(super) fn follow(&mut self, tenure: Tenure, birth: Option<Birth>) {
+        self.certain = birth.filter(|birth| birth.certain > birth.of_state).map_or(HybridTime::ZERO, |birth| birth.certain);
+        let continues = std::mem::replace(&mut self.tenure, tenure.since()) == tenure.since();
+        self.standing = match (tenure, birth) {
+            (Tenure::Removed, _) => Standing::Removed,
+            _ if continues && self.since().is_some() => return,
+            (_, None) => Standing::Unborn,
+            (Tenure::Unlisted { own_put, .. }, Some(birth)) => Standing::Unlisted { own_put, born: birth.of_state },
+            (Tenure::Listed { edit: Some(edit), .. }, Some(birth)) => Standing::Inside { since: edit.max(birth.of_state) },
+            (Tenure::Listed { edit: None, .. }, Some(birth)) => Standing::Inside { since: birth.of_process },
+        };
+    }
+
+    /// Notes that a peer treats this node as a member, and sends it a rumor with this stamp. Returns whether that begins a stay.
+    pub(super) fn note_addressed(&mut self, stamp: HybridTime) -> bool {
+        let Standing::Unlisted { own_put, born } = self.standing else { return false };
+        self.standing = Standing::Inside { since: own_put.unwrap_or(stamp).max(born) };
+        true
+    }
+}
