@@ -133,7 +133,7 @@ fn sessions(bytes: &[u8]) {
 }
 
 /// The methods of gossip and membership, by the digits that choose them.
-const METHODS: [&str; 9] = ["recv", "offer", "pull", "compare", "enter", "ping", "relay", "sync", "facts"];
+const METHODS: [&str; 8] = ["recv", "offer", "pull", "compare", "ping", "relay", "sync", "facts"];
 
 /// A request or an answer that is read is written as one that is read in the same way, and both readers of a sender agree. A node
 /// takes all of them, one after another.

@@ -50,7 +50,7 @@ impl Listener {
             timers: Vec::new(),
             probes: VecDeque::new(),
             comparison: None,
-            gossip: rumor::Gossip::new(me.key(), LIFE, Arc::new(GossipConfig::default())),
+            gossip: rumor::Gossip::new(me.key(), Arc::new(GossipConfig::default())),
             gossip_timers: Vec::new(),
             requests: VecDeque::new(),
             facts,
@@ -84,7 +84,9 @@ impl Listener {
     fn tell_gossip(&mut self, input: rumor::Input<Nid, Shared>) {
         let mut outputs = Vec::new();
         let Listener { now, peers, gossip, chance, .. } = self;
-        gossip.handle(&mut rumor::Context { now: *now, view: &peers[..], fanout: 2, chance }, input, &mut outputs);
+        let mut context = rumor::Context { now: *now, view: &peers[..], fanout: 2, chance };
+        gossip.handle(&mut context, input, &mut outputs);
+        while gossip.deliver(&mut context, &mut outputs) {}
         self.perform_gossip(outputs);
     }
 
@@ -154,6 +156,7 @@ impl Listener {
                 let Listener { now, peers, chance, .. } = self;
                 let mut context = rumor::Context { now: *now, view: &peers[..], fanout: 2, chance };
                 self.gossip.respond(&mut context, from, gossip.request, &mut outputs);
+                while self.gossip.deliver(&mut context, &mut outputs) {}
                 self.perform_gossip(outputs);
             }
             (Body::Ping(ping), _) => self.told(ping.about),

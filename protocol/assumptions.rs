@@ -26,13 +26,8 @@ pub enum Record {
 
 impl Record {
     /// All records.
-    pub const ALL: [Record; 5] = [
-        Record::Origins,
-        Record::DeletedGroups,
-        Record::Rosters,
-        Record::Members,
-        Record::MissedEdits,
-    ];
+    pub const ALL: [Record; 5] =
+        [Record::Origins, Record::DeletedGroups, Record::Rosters, Record::Members, Record::MissedEdits];
 
     /// Returns the entry of a node's load that counts the overflows of this record.
     pub const fn load_entry(self) -> &'static str {

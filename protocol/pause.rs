@@ -57,7 +57,6 @@ impl Pauses {
     pub(crate) fn since(&self, time: Duration) -> Duration {
         self.0.iter().map(|pause| pause.end.saturating_sub(pause.start.max(time))).sum()
     }
-
 }
 
 #[cfg(test)]

@@ -34,7 +34,6 @@ impl Micros {
     pub(crate) const fn saturating_sub(self, other: Micros) -> Micros {
         Micros(self.0.saturating_sub(other.0))
     }
-
 }
 
 impl Add for Micros {

@@ -13,11 +13,8 @@ mod signals;
 async fn the_requests_that_a_node_of_up_makes_do_not_grow_with_the_group() {
     // Twenty unoptimized nodes on two cores answer later than probes wait, so that their counts measure the machine.
     for nodes in if cfg!(debug_assertions) { [4, 8] } else { [8, 20] } {
-        let mut requests = formed::Up::start(nodes).requests_until_formed().await;
-        // A node that enters a group asks eight peers, and again in each round until they answer. An unoptimized build needs
-        // several rounds, so the first counts here. The simulator and the headline benchmark count all of them.
-        let entering = requests.remove("enter").unwrap().min(8.0);
-        let all = entering + requests.values().sum::<f64>();
+        let requests = formed::Up::start(nodes).requests_until_formed().await;
+        let all = requests.values().sum::<f64>();
         assert!(all <= 30.0, "{all} requests for each of {nodes} nodes");
     }
 }

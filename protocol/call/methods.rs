@@ -18,22 +18,8 @@ use crate::value::Limits;
 
 /// The methods of `local.gossip` that gossip and membership use.
 pub const PROTOCOL_METHODS: [&str; 16] = [
-    "changes",
-    "clock",
-    "collect",
-    "compare",
-    "facts",
-    "holds",
-    "news",
-    "offer",
-    "ping",
-    "progress",
-    "pull",
-    "recv",
-    "relay",
-    "rosters",
-    "settled",
-    "sync",
+    "changes", "clock", "collect", "compare", "facts", "holds", "news", "offer", "ping", "progress", "pull", "recv",
+    "relay", "rosters", "settled", "sync",
 ];
 
 impl Call {

@@ -161,4 +161,3 @@ fn joined<T: Display>(parts: impl Iterator<Item = T>) -> String {
 fn numbers<T: FromStr>(text: &str) -> Option<Vec<T>> {
     text.split_ascii_whitespace().map(|part| part.parse().ok()).collect()
 }
-

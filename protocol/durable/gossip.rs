@@ -176,7 +176,8 @@ impl GossipLog {
 
     pub(super) fn note_offered(&mut self, names: BTreeSet<Text>) -> Vec<Change> {
         let before = std::mem::replace(&mut self.offered, names);
-        let change = |name| set_or_remove(format!("awaited/{name}"), self.offered.get::<Text>(name).map(|_| String::new()));
+        let change =
+            |name| set_or_remove(format!("awaited/{name}"), self.offered.get::<Text>(name).map(|_| String::new()));
         before.symmetric_difference(&self.offered).map(change).collect()
     }
 

@@ -7,16 +7,16 @@ use proptest::prelude::*;
 use super::*;
 use crate::Chance;
 use crate::{
+    clock::HybridTime,
     facts::FactStore,
     group::{GroupConfig, Groups},
     identity::{Gid, Nid, NodeAddr},
-    rumor::{Answer, Context, Gossip, GossipConfig, Id, Request, Rumor, Urgency},
+    rumor::{
+        Answer, Context, Gossip, GossipConfig, Id, Ledger, Position, Request, Rumor, Urgency, streams::StoredGossip,
+    },
     swim::{ClusterId, Incarnation, Input, Swim, SwimConfig},
     value::Value,
 };
-
-/// When the former process started, in microseconds since 1970.
-const EPOCH: i64 = 1_700_000_000_000_000;
 
 fn node(port: u16) -> NodeAddr {
     NodeAddr::new("127.0.0.1", port)
@@ -108,6 +108,8 @@ fn an_invalid_entry_is_named_and_one_of_a_later_version_ignored() {
         ("cluster", "0"),
         ("seen/town/12/1", "1 2 -"),
         ("gossip/town", "1"),
+        ("stay/town", "noon"),
+        ("stream/town/12/1", "1/1/1/0 1/1/1/0 0 0 desk"),
     ] {
         assert_eq!(read(key, value), Err(FileError::Invalid { key: key.to_owned() }));
     }
@@ -127,7 +129,7 @@ fn a_life_is_never_used_again() {
     for now in [1_000, 1_000, 1_001, 5_000, 200] {
         let mut memory = Memory::read(&entries).unwrap();
         let life = memory.begin(&mut entries, &node(1), now);
-        let mut recorder = Recorder::new(&memory, EPOCH);
+        let mut recorder = Recorder::new(&memory);
         // peers know later lives: those that are reserved need no change, and the next ones are stored
         recorder.life(life + RESERVED_LIVES);
         assert_eq!(recorder.take(), []);
@@ -142,10 +144,24 @@ fn hear(machine: &mut Gossip<Nid, u32>, sequence: u64) -> Answer<Nid, u32> {
     let members = [node(1).key(), node(2).key()];
     let mut chance = Chance::new(1);
     let mut context = Context { now: Duration::from_secs(1), view: &members[..], fanout: 1, chance: &mut chance };
-    let id = Id::Numbered { origin: node(2).key(), incarnation: 1, sequence };
+    let id = Id::Numbered { origin: node(2).key(), token: 1, sequence };
+    let stamp = HybridTime::new(100 + sequence);
+    let previous = Some(Position { sequence: sequence - 1, messages: sequence - 1, ..Position::default() });
     let (age, urgency, message) = (Duration::ZERO, Urgency::Normal, 7);
-    let rumor = Rumor { id, hop: 1, age, urgency, replay: false, former: None, size: 10.into(), message };
-    machine.respond(&mut context, Some(members[1]), Request::Push(rumor), &mut Vec::new())
+    let rumor = Rumor { id, hop: 1, stamp, previous, age, urgency, replay: false, size: 10.into(), message };
+    let mut out = Vec::new();
+    let answer = machine.respond(&mut context, Some(members[1]), Request::Push(rumor.clone()), &mut out);
+    while machine.deliver(&mut context, &mut out) {
+        machine.ledger_mut().begin(&rumor.id, 1);
+        machine.ledger_mut().finish(&rumor.id, 1);
+    }
+    answer
+}
+
+fn resumed(stored: StoredGossip<Nid>) -> Gossip<Nid, u32> {
+    let (config, stay) = (Arc::new(GossipConfig::default()), stored.stay);
+    let ledger = Ledger::restore(stored, HybridTime::ZERO, config.retained_age);
+    Gossip::resume(node(1).key(), config, ledger, stay)
 }
 
 #[test]
@@ -154,7 +170,7 @@ fn a_state_is_the_same_in_the_next_process() {
     let mut entries = Entries::new();
     let mut memory = Memory::read(&entries).unwrap();
     let life = memory.begin(&mut entries, &me, 1_000);
-    let mut recorder = Recorder::new(&memory, EPOCH);
+    let mut recorder = Recorder::new(&memory);
 
     let mut groups = Groups::new(me.clone());
     let config = GroupConfig::new(gid.clone()).with("subset", "log");
@@ -168,14 +184,15 @@ fn a_state_is_the_same_in_the_next_process() {
     facts.set("tag/shelf", Some(3.into())).unwrap();
     facts.set("offer/inventory", Some(Value::Null)).unwrap();
     let configured = BTreeMap::from([("zone".to_owned(), Value::from("b"))]);
-    let mut machine = Gossip::new(me.key(), life, Arc::new(GossipConfig::default())).noting_changes();
-    assert_eq!(hear(&mut machine, 2), Answer::Fresh);
+    let mut machine = resumed(StoredGossip { stay: Some(HybridTime::new(50)), ..StoredGossip::default() });
+    assert_eq!(hear(&mut machine, 1), Answer::Fresh);
 
     let mut record = |recorder: &mut Recorder, groups: &Groups| {
         assert_eq!(recorder.views(groups, |_| Default::default()), []);
         recorder.members(&swim);
         recorder.tags(facts.facts_of(&me.key()).unwrap(), &configured);
-        recorder.gossip(&gid, &mut machine);
+        recorder.birth(HybridTime::new(40));
+        recorder.gossip(&gid, machine.stay(), machine.ledger_mut());
         recorder.take()
     };
     let first = record(&mut recorder, &groups);
@@ -216,17 +233,15 @@ fn a_state_is_the_same_in_the_next_process() {
     assert_eq!(names, [&Gid::all(), &gid]);
     assert_eq!(next.groups[1], (config, (*groups.get(&gid).unwrap()).clone()));
     assert_eq!(next.groups_of(&me.key()).collect::<Vec<_>>(), [&gid]);
-    let life = next.begin(&mut entries, &me, 2_000);
-    let remembered = next.gossip.remove(&gid).unwrap();
-    let mut resumed =
-        Gossip::resume(me.key(), life, Arc::new(GossipConfig::default()), remembered, EPOCH + 1_000_000, None);
-    assert!(resumed.has_entered());
-    assert_eq!([1, 2, 3].map(|sequence| hear(&mut resumed, sequence)), [Answer::Fresh, Answer::Had, Answer::Fresh]);
+    next.begin(&mut entries, &me, 2_000);
+    let mut resumed = resumed(next.gossip.groups.remove(&gid).unwrap());
+    assert_eq!((next.gossip.born, resumed.stay()), (Some(HybridTime::new(40)), Some(HybridTime::new(50))));
+    assert_eq!([1, 2].map(|sequence| hear(&mut resumed, sequence)), [Answer::Had, Answer::Fresh]);
 
     // the group is deleted, with its services and what was seen there
     groups.del(&gid).unwrap();
     recorder.views(&groups, |_| Default::default());
-    recorder.forget_gossip(|_| false);
+    recorder.forget_gossip(|_| false, HybridTime::new(200));
     apply(&recorder.take(), &mut entries);
     assert_eq!(entries.keys().filter(|key| key.contains("/town")).count(), 0, "{entries:?}");
 }
@@ -234,7 +249,7 @@ fn a_state_is_the_same_in_the_next_process() {
 #[test]
 fn a_batch_that_could_not_be_written_is_written_with_the_next_one() {
     let gid = Gid::new("town").unwrap();
-    let mut recorder = Recorder::new(&Memory::default(), EPOCH);
+    let mut recorder = Recorder::new(&Memory::default());
     let put = |recorder: &mut Recorder, name: &str, value: Option<&str>| {
         let Some(value) = value else { return recorder.remove_service(&gid, name) };
         let service = Service {

@@ -98,14 +98,7 @@ impl Content for Shared {
 impl Message {
     /// Creates a message of a caller with all rights.
     pub const fn new(arguments: Value, remote: Remote) -> Message {
-        Message {
-            arguments,
-            remote,
-            mid: None,
-            rights: Rights::ALL,
-            letters: None,
-            digest: OnceLock::new(),
-        }
+        Message { arguments, remote, mid: None, rights: Rights::ALL, letters: None, digest: OnceLock::new() }
     }
 
     /// Returns the arguments as they are among values, where letters are Base64.
@@ -294,8 +287,14 @@ impl Gossip {
         if let Some(arc) = arc {
             handover::add(&mut stated, arc);
         }
-        let mut form =
-            IdsForm { ids: None, hash: None, after: None, buckets: Vec::new(), gid: self.gid.clone(), from: from.map(NodeAddr::to_string) };
+        let mut form = IdsForm {
+            ids: None,
+            hash: None,
+            after: None,
+            buckets: Vec::new(),
+            gid: self.gid.clone(),
+            from: from.map(NodeAddr::to_string),
+        };
         match &self.request {
             Request::Push(rumor) => {
                 let ours = Ours { quiet: self.quiet, ..Ours::of_rumor(rumor, from) };

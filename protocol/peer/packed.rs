@@ -59,9 +59,10 @@ mod tests {
     use super::*;
     use crate::{
         call::Rights,
+        clock::HybridTime,
         link::posts::Letter,
         peer::{Body, Bundle, Gossip, Request, Stated},
-        rumor::{Id, Place, Rumor, Urgency},
+        rumor::{Id, Position, Rumor, Urgency},
     };
 
     #[test]
@@ -71,8 +72,8 @@ mod tests {
         let letters = vec![Letter { method: "take".into(), message: Packed::new(&7).unwrap() }];
         let rumor = |options| {
             let message = Bundle { actor: "a".into(), letters: letters.clone(), options }.to_message();
-            let message = message.with_rights(Rights::TOOL).at(Some(Place { life: 1, previous: 1, number: 9 }));
-            let id = Id::Numbered { origin: me.key(), incarnation: 1, sequence: 2 };
+            let message = message.with_rights(Rights::TOOL);
+            let id = Id::Numbered { origin: me.key(), token: 1, sequence: 2 };
             let age = Duration::from_millis(5);
             Rumor {
                 id,
@@ -80,7 +81,8 @@ mod tests {
                 age,
                 urgency: Urgency::Normal,
                 replay: false,
-                former: None,
+                stamp: HybridTime::new(20),
+                previous: Some(Position::default().then(HybridTime::new(10), 9, true)),
                 size: message.size().unwrap(),
                 message: Arc::new(message),
             }

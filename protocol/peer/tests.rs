@@ -7,10 +7,11 @@ use serde_json::value::RawValue;
 use super::*;
 use crate::{
     call::{self, Call, CallError, ErrorKind, Remote},
+    clock::HybridTime,
     facts::{self, Changes, Version},
     group::Member,
     identity::{Gid, Nid, NodeAddr},
-    rumor::{self, History, Id, Page, Rumor, Stretch, Urgency},
+    rumor::{self, Head, Id, Page, Position, Rumor, StreamId, Stretch, Urgency},
     swim::{Claim, ClusterId, Incarnation, MAX_ENTRIES, MAX_PARTS, MOST_NEWS, Statement, Update},
     value::{Object, Reference, Value},
     wire::{self, Limits},
@@ -209,8 +210,12 @@ fn news_match_the_vectors_and_are_bounded() {
 }
 
 fn ids() -> [Id<Nid>; 2] {
-    let numbered = Id::Numbered { origin: at(1).nid(), incarnation: 1_700_000_000_000, sequence: 3 };
+    let numbered = Id::Numbered { origin: at(1).nid(), token: 1_700_000_000_000, sequence: 3 };
     [numbered, Id::Opaque("m1".into())]
+}
+
+fn position() -> Position {
+    Position { sequence: 2, stamp: HybridTime::new(1_763_841_275_000_000), messages: 7, replayed: HybridTime::new(9) }
 }
 
 fn some_rumor(id: Id<Nid>, full: bool, mid: Option<Value>) -> Rumor<Nid, Shared> {
@@ -222,7 +227,8 @@ fn some_rumor(id: Id<Nid>, full: bool, mid: Option<Value>) -> Rumor<Nid, Shared>
         age: Duration::from_micros(1_500_250),
         urgency: if full { Urgency::Calm } else { Urgency::Normal },
         replay: full,
-        former: full.then_some((7, 3)),
+        stamp: HybridTime::new(1_763_841_280_000_000),
+        previous: full.then(position),
         size: message.size().unwrap(),
         message: Arc::new(message),
     }
@@ -245,11 +251,13 @@ fn requests_of_gossip_match_the_vectors() {
     send("recv passive", &passive, Request::Push(some_rumor(numbered.clone(), false, None)), false);
     send("offer both", &stated, Request::Offer(ids().into()), false);
     send("pull both", &stated, Request::Pull(ids().into()), false);
-    send("compare first", &stated, Request::Compare { hash: u64::MAX - 1, after: None }, false);
-    send("compare next", &stated, Request::Compare { hash: 0, after: Some(numbered) }, false);
-    send("enter first", &stated, Request::Enter { after: None }, false);
-    send("enter next", &stated, Request::Enter { after: Some(opaque) }, false);
-    send("enter passive", &passive, Request::Enter { after: None }, false);
+    send("compare first", &stated, Request::Compare { hash: u64::MAX - 1, after: None, buckets: Vec::new() }, false);
+    send(
+        "compare next",
+        &stated,
+        Request::Compare { hash: 0, after: Some(numbered), buckets: vec![1, u64::MAX] },
+        false,
+    );
 }
 
 #[test]
@@ -317,45 +325,30 @@ fn answers_of_gossip_match_the_vectors() {
     answer("noted", Method::Offer, Answer::Noted);
     answer("same", Method::Compare, Answer::Same);
     let [numbered, opaque] = ids();
-    let seen = History { entered: true, incarnation: Some(9), ids: ids().to_vec(), more: true };
-    answer("seen full", Method::Enter, Answer::Seen(seen));
-    answer("seen bare", Method::Enter, Answer::Seen(History::default()));
     let rumors = vec![some_rumor(numbered.clone(), true, None)];
     answer("rumors", Method::Pull, Answer::Rumors { rumors, more: true });
-    let stretch = Stretch::Numbered { origin: at(1).nid(), incarnation: 7, first: 3, last: 9 };
+    let stretch = Stretch::Numbered { origin: at(1).nid(), token: 7, first: 3, last: 9 };
     let held = vec![stretch, Stretch::Opaque("m1".into())];
+    let heads = vec![Head {
+        stream: StreamId { origin: at(1).nid(), token: 7 },
+        service: "a desk".into(),
+        position: position(),
+    }];
     answer(
         "differs full",
         Method::Compare,
-        Answer::Differs(Page { after: Some(numbered), held, hashes: vec![1, u64::MAX], next: Some(opaque) }),
+        Answer::Differs(Page { after: Some(numbered), held, hashes: vec![1, u64::MAX], next: Some(opaque), heads }),
     );
     answer("differs bare", Method::Compare, Answer::Differs(Page::default()));
 
     let fresh = super::Answer::Gossip(Answer::Fresh).to_call_answer(&Gid::all(), &at(2));
     assert_eq!(wire::encode(&fresh.clone().into_value()), golden("fresh"));
     assert_eq!(Method::Recv.read_reply(Ok(fresh.clone())), Ok(super::Answer::Performed(fresh)));
-    for (name, method, answer) in [
-        ("had", Method::Recv, Answer::Had),
-        ("busy", Method::Pull, Answer::Busy),
-        ("stale", Method::Offer, Answer::Stale { incarnation: 9 }),
-    ] {
+    for (name, method, answer) in [("had", Method::Recv, Answer::Had), ("busy", Method::Pull, Answer::Busy)] {
         let error = failed(answer.clone()).unwrap_err();
         assert_eq!(wire::encode(&Value::from(error.clone())), golden(name));
         assert_eq!(answer_of_failure(method, &error), Some(answer), "{name}");
     }
-}
-
-#[test]
-fn a_peer_that_is_gone_or_does_not_know_the_group_has_no_history() {
-    for kind in [ErrorKind::Unreachable, ErrorKind::UnknownGroup, ErrorKind::UnknownMethod] {
-        let answer = answer_of_failure(Method::Enter, &CallError::new(kind, "no"));
-        assert_eq!(answer, Some(rumor::Answer::Seen(History::default())));
-    }
-    for kind in [ErrorKind::DeadlineExceeded, ErrorKind::Interrupted] {
-        assert_eq!(answer_of_failure(Method::Enter, &CallError::new(kind, "no")), None);
-    }
-    let beyond = value(serde_json::json!({"entered": true, "ids": [], "more": false, "known": 1e300}));
-    assert!(Method::Enter.read_reply(Ok(beyond.into())).is_err());
 }
 
 #[test]
@@ -392,7 +385,8 @@ fn malformed_requests_are_rejected_naming_the_method() {
         ("recv", with("mid", json!(null)), ""),
         ("recv", with("chinwag", json!({"numbered": true})), "its mid is not the id of a rumor"),
         ("recv", with("chinwag", json!({"age": -1})), "its age is none"),
-        ("recv", with("chinwag", json!({"former": "7"})), "LIFE/SEQUENCE"),
+        ("recv", with("chinwag", json!({"previous": "7"})), "SEQUENCE/STAMP/MESSAGES/REPLAYED"),
+        ("recv", with("chinwag", json!({"stamp": "noon"})), "its stamp is no time"),
         ("offer", json!({"gid": "g", "ids": []}), "no sender"),
         ("offer", json!({"gid": "g", "from": "h:1"}), "it has no ids"),
         (
@@ -502,7 +496,7 @@ fn any_answer_to_a_ping_is_a_sign_of_life() {
     }
     let group = call::Answer::Group { errors: Default::default(), value: Value::Null };
     assert_eq!(Method::Ping.read_reply(Ok(group)), Ok(Answer::Pong(Pong::default())));
-    for method in [Method::Relay, Method::Sync, Method::Pull, Method::Compare, Method::Enter] {
+    for method in [Method::Relay, Method::Sync, Method::Pull, Method::Compare] {
         let error = method.read_reply(Ok(Value::from("pong").into())).unwrap_err();
         assert_eq!(error.kind, ErrorKind::Other("Error".to_owned()), "{error}");
     }

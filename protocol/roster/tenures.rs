@@ -3,7 +3,12 @@
 use std::time::Duration;
 
 use super::{layers::Roster, machine::Rosters};
-use crate::{clock::HybridTime, group::Groups, identity::{Gid, Nid}, tenure::Tenure};
+use crate::{
+    clock::HybridTime,
+    group::Groups,
+    identity::{Gid, Nid},
+    tenure::Tenure,
+};
 
 impl Rosters {
     /// Notes the time since the node started, and that of its hybrid clock. Call this before each input.

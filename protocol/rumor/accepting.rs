@@ -142,7 +142,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Gives a new rumor to its stream, or has it run at once if it has none.
     fn queue(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>) {
-        if let (Some((stream, sequence)), Some(previous), Some(claim)) = (rumor.id.place(), rumor.previous, self.claim()) {
+        if let (Some((stream, sequence)), Some(previous), Some(claim)) =
+            (rumor.id.place(), rumor.previous, self.claim())
+        {
             let previous = Position { sequence: sequence.saturating_sub(1), ..previous };
             let node = Receiver { now: turn.now, view: turn.view, config: &self.config };
             self.order.add(&mut self.ledger, claim, &node, (stream, previous), rumor);

@@ -161,7 +161,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Returns whether a rumor waits for earlier ones that are probably just under way, so that its origin need not wait with it.
     pub fn is_slightly_ahead(&self, id: &Id<P>) -> bool {
         let cursor = id.place().and_then(|(stream, _)| self.ledger.cursor(stream)).unwrap_or_default();
-        self.order.waiting(id).is_some_and(|previous| previous.messages.saturating_sub(cursor.messages) < MAX_MESSAGES_AHEAD)
+        self.order
+            .waiting(id)
+            .is_some_and(|previous| previous.messages.saturating_sub(cursor.messages) < MAX_MESSAGES_AHEAD)
     }
 
     /// Returns how many rumors wait for their turn.

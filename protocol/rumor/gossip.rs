@@ -287,7 +287,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Request::Compare { hash, .. } if hash == self.hash(turn.now) => Answer::Same,
             Request::Compare { after, buckets, .. } => {
                 let heads = self.ledger.heads_unlike(&buckets, self.config.page.max(1));
-                Answer::Differs(Page { heads, ..self.store.page(after, self.config.page, self.arriving_since(turn.now)) })
+                Answer::Differs(Page {
+                    heads,
+                    ..self.store.page(after, self.config.page, self.arriving_since(turn.now))
+                })
             }
         };
         let is_accepted = matches!(answer, Answer::Fresh | Answer::Had | Answer::Noted);

@@ -33,8 +33,13 @@ enum Standing {
     /// The node has a view, and cannot stamp a stay before its birth.
     Unborn,
     /// The node is outside until a peer treats it as a member.
-    Unlisted { own_put: Option<HybridTime>, born: HybridTime },
-    Inside { since: HybridTime },
+    Unlisted {
+        own_put: Option<HybridTime>,
+        born: HybridTime,
+    },
+    Inside {
+        since: HybridTime,
+    },
 }
 
 impl Stay {
@@ -65,14 +70,17 @@ impl Stay {
     }
 
     pub(super) fn follow(&mut self, tenure: Tenure, birth: Option<Birth>) {
-        self.certain = birth.filter(|birth| birth.certain > birth.of_state).map_or(HybridTime::ZERO, |birth| birth.certain);
+        self.certain =
+            birth.filter(|birth| birth.certain > birth.of_state).map_or(HybridTime::ZERO, |birth| birth.certain);
         let continues = std::mem::replace(&mut self.tenure, tenure.since()) == tenure.since();
         self.standing = match (tenure, birth) {
             (Tenure::Removed, _) => Standing::Removed,
             _ if continues && self.since().is_some() => return,
             (_, None) => Standing::Unborn,
             (Tenure::Unlisted { own_put, .. }, Some(birth)) => Standing::Unlisted { own_put, born: birth.of_state },
-            (Tenure::Listed { edit: Some(edit), .. }, Some(birth)) => Standing::Inside { since: edit.max(birth.of_state) },
+            (Tenure::Listed { edit: Some(edit), .. }, Some(birth)) => {
+                Standing::Inside { since: edit.max(birth.of_state) }
+            }
             (Tenure::Listed { edit: None, .. }, Some(birth)) => Standing::Inside { since: birth.of_process },
         };
     }

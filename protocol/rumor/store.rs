@@ -251,12 +251,9 @@ impl<P: PeerId, M: Content> Store<P, M> {
                     break;
                 }
                 held.push(match id {
-                    Id::Numbered { origin, token, sequence } => Stretch::Numbered {
-                        origin: *origin,
-                        token: *token,
-                        first: *sequence,
-                        last: *sequence,
-                    },
+                    Id::Numbered { origin, token, sequence } => {
+                        Stretch::Numbered { origin: *origin, token: *token, first: *sequence, last: *sequence }
+                    }
                     Id::Opaque(text) => Stretch::Opaque(text.clone()),
                 });
             }

@@ -1,4 +1,4 @@
-//! Tests of single situations: spreading here, held rumors in `holding`, and the seen set in `memory`. A test carries
+//! Tests of single situations: spreading here, held rumors in `holding`, and cursors in `order`. A test carries
 //! each request and answer itself. Many nodes under a network, and arbitrary orders of events, are in the integration
 //! test `spreading`.
 
@@ -9,15 +9,12 @@ use std::time::Duration;
 use super::*;
 
 mod arcs;
-mod entering;
+mod crashes;
 mod forgeries;
 mod holding;
-mod lives;
-mod memory;
-mod origins;
+mod order;
 mod pacing;
-mod resuming;
-mod staying;
+mod stays;
 
 type GossipNode = Gossip<u32, &'static str>;
 type Outputs = Vec<Output<u32, &'static str>>;
@@ -27,13 +24,12 @@ const CALM: Manner = Manner { urgency: Urgency::Calm, replay: false };
 /// A size above the default of `eager_bytes`.
 const LARGE: usize = 4096;
 
+const NOTHING: [&str; 0] = [];
+
 /// Members 0 to n - 1, of which those from `first_reference` on are reference nodes.
 struct NumberedMembers {
     count: u32,
     first_reference: u32,
-    /// The life that all of them state, if it is known.
-    life: Option<u64>,
-    limits: LifeLimits,
     /// The members and those with links, if rumors spread by arcs.
     ring: Option<(Ring<u32>, Option<Ring<u32>>)>,
     silent: BTreeSet<u32>,
@@ -59,11 +55,8 @@ impl View<u32> for NumberedMembers {
     fn is_silent(&self, peer: u32) -> bool {
         self.silent.contains(&peer)
     }
-    fn life(&self, _: u32) -> Option<u64> {
-        self.life
-    }
-    fn limits(&self) -> LifeLimits {
-        self.limits
+    fn believes(&self, stamp: HybridTime) -> bool {
+        stamp.get() < 1 << 60
     }
 }
 
@@ -78,14 +71,7 @@ struct Driver {
 impl Driver {
     fn of(count: u32) -> Self {
         let fanout = crate::fanout::Fanout::Log.count(count as usize);
-        let members = NumberedMembers {
-            count,
-            first_reference: u32::MAX,
-            life: None,
-            limits: LifeLimits::default(),
-            ring: None,
-            silent: BTreeSet::new(),
-        };
+        let members = NumberedMembers { count, first_reference: u32::MAX, ring: None, silent: BTreeSet::new() };
         Driver { members, fanout, chance: Chance::new(1), now: Duration::from_secs(1) }
     }
 
@@ -107,13 +93,24 @@ impl Driver {
     ) -> (Answer<u32, &'static str>, Outputs) {
         let mut out = Vec::new();
         let answer = node.respond(&mut self.context(), Some(from), request, &mut out);
-        (answer, out)
+        (answer, self.deliver(node, out))
     }
 
     fn tell(&mut self, node: &mut GossipNode, input: Input<u32, &'static str>) -> Outputs {
         let mut out = Vec::new();
         node.handle(&mut self.context(), input, &mut out);
+        self.deliver(node, out)
+    }
+
+    fn deliver(&mut self, node: &mut GossipNode, mut out: Outputs) -> Outputs {
+        while node.deliver(&mut self.context(), &mut out) {}
         out
+    }
+
+    /// Lets a node tick, and returns the comparison that it begins.
+    fn comparison(&mut self, node: &mut GossipNode) -> SendOutput {
+        let sent = sends(&self.tell(node, Input::Timer(Timer::Tick)));
+        sent.into_iter().find(|sent| matches!(sent.2, Request::Compare { .. })).unwrap()
     }
 
     fn answer(&mut self, node: &mut GossipNode, sent: &SendOutput, answer: Answer<u32, &'static str>) -> Outputs {
@@ -124,27 +121,44 @@ impl Driver {
 type SendOutput = (Token, u32, Request<u32, &'static str>);
 
 fn node(me: u32) -> GossipNode {
-    Gossip::new(me, 1, Arc::new(GossipConfig::default()))
+    Gossip::new(me, Arc::new(GossipConfig::default()))
 }
 
 fn node_with(me: u32, change: impl FnOnce(&mut GossipConfig)) -> GossipNode {
     let mut config = GossipConfig::default();
     change(&mut config);
-    Gossip::new(me, 1, Arc::new(config))
+    Gossip::new(me, Arc::new(config))
 }
 
-fn numbered(origin: u32, incarnation: u64, sequence: u64) -> Id<u32> {
-    Id::Numbered { origin, incarnation, sequence }
+fn numbered(origin: u32, token: u64, sequence: u64) -> Id<u32> {
+    Id::Numbered { origin, token, sequence }
+}
+
+/// Returns a position in a stream that has one message in each microsecond.
+fn position(sequence: u64) -> Position {
+    Position { sequence, stamp: HybridTime::new(sequence), messages: sequence, replayed: HybridTime::ZERO }
+}
+
+/// Returns the id of the rumor that a node has just started.
+fn started(out: &Outputs) -> Id<u32> {
+    let id = out.iter().find_map(|output| match output {
+        Output::Send { request: Request::Push(rumor), .. } => Some(rumor.id.clone()),
+        Output::Settled { id } => Some(id.clone()),
+        _ => None,
+    });
+    id.unwrap()
 }
 
 fn rumor(id: Id<u32>, hop: u32) -> Rumor<u32, &'static str> {
+    let sequence = id.place().map(|(_, sequence)| sequence);
     Rumor {
         id,
         hop,
+        stamp: position(sequence.unwrap_or(1)).stamp,
+        previous: sequence.map(|sequence| position(sequence.saturating_sub(1))),
         age: Duration::ZERO,
         urgency: Urgency::Normal,
         replay: false,
-        former: None,
         size: LARGE.into(),
         message: "news",
     }
@@ -166,6 +180,16 @@ fn performs(out: &Outputs) -> usize {
     out.iter().filter(|output| matches!(output, Output::Perform { .. })).count()
 }
 
+/// Returns the runs and the gaps.
+fn deliveries(out: &Outputs) -> Vec<String> {
+    let shown = out.iter().filter_map(|output| match output {
+        Output::Perform { id, .. } => Some(format!("run {}", id.place()?.1)),
+        Output::Gap(gap) => Some(format!("gap of {}", gap.missed)),
+        _ => None,
+    });
+    shown.collect()
+}
+
 fn is_push(sent: &SendOutput) -> bool {
     matches!(sent.2, Request::Push(_))
 }
@@ -182,7 +206,7 @@ fn an_origin_pushes_to_its_fanout_and_has_seen_its_own_rumor() {
     assert_eq!((sent.len(), performs(&out)), (5, 0));
     assert!(sent.iter().all(is_push));
     let Request::Push(own) = sent[0].2.clone() else { unreachable!() };
-    assert_eq!((own.id.clone(), own.hop), (numbered(0, 1, 1), 1));
+    assert!(matches!(own.id, Id::Numbered { origin: 0, sequence: 1, .. }) && own.hop == 1, "{own:?}");
     assert!(origin.has_seen(&own.id));
     let (answer, out) = driver.ask(&mut origin, 9, Request::Push(own));
     assert_eq!((answer, out.len()), (Answer::Had, 0));
@@ -195,7 +219,7 @@ fn a_relay_of_an_epidemic_pushes_small_rumors_and_offers_others() {
         let pushed = Rumor { size: bytes.into(), ..rumor(numbered(7, 1, 1), hop) };
         let (answer, out) = driver.ask(&mut receiver, 7, Request::Push(pushed));
         assert_eq!(answer, Answer::Fresh);
-        assert!(matches!(out[0], Output::Perform { .. }), "performed first, sent on afterwards");
+        assert_eq!(performs(&out), 1);
         let sent = sends(&out);
         let counts = (sent.iter().filter(|s| is_push(s)).count(), sent.iter().filter(|s| is_offer(s)).count());
         assert_eq!(counts, (pushes, offers), "hop {hop}, {bytes} bytes");
@@ -246,7 +270,7 @@ fn a_small_group_receives_a_rumor_as_a_whole_and_an_empty_one_settles_at_once() 
     assert_eq!(sent, [1, 2]);
     for count in [0, 1] {
         let out = Driver::of(count).broadcast(&mut node(0), LARGE);
-        assert_eq!(out, [Output::Settled { id: numbered(0, 1, 1) }]);
+        std::assert_matches!(out[..], [Output::Settled { .. }]);
     }
 }
 
@@ -313,18 +337,19 @@ fn rumors_that_were_not_requested_are_ignored_in_an_answer() {
 fn a_sender_that_is_too_fast_is_busy_until_a_rumor_settles() {
     let mut driver = Driver::of(100);
     let mut origin = node_with(0, |config| config.own_in_flight = 2);
-    let first = sends(&driver.broadcast(&mut origin, LARGE));
+    let out = driver.broadcast(&mut origin, LARGE);
+    let (first, (stream, _)) = (sends(&out), started(&out).place().unwrap());
     driver.broadcast(&mut origin, LARGE);
     let refused = origin.broadcast(&mut driver.context(), "news", LARGE, &mut Vec::new());
     assert_eq!(refused, Err(BroadcastError::Busy { in_flight: 2 }));
-    let settled = |out: &Outputs| out.contains(&Output::Settled { id: numbered(0, 1, 1) });
+    let settled = |out: &Outputs| out.contains(&Output::Settled { id: stream.rumor(1) });
     for push in &first[..4] {
         assert!(!settled(&driver.answer(&mut origin, push, Answer::Fresh)));
     }
     assert!(settled(&driver.tell(&mut origin, Input::Failure { token: first[4].0 })));
     // Its number is the next one, because a rejected rumor leaves no gap.
     let id = origin.broadcast(&mut driver.context(), "news", LARGE, &mut Vec::new());
-    assert_eq!(id, Ok(numbered(0, 1, 3)));
+    assert_eq!(id, Ok(stream.rumor(3)));
 }
 
 #[test]
@@ -391,8 +416,9 @@ fn malformed_input_does_not_panic() {
     let endless = Page {
         after: None,
         hashes: vec![1; 9],
-        held: vec![Stretch::Numbered { origin: 7, incarnation: 1, first: 0, last: u64::MAX }],
+        held: vec![Stretch::Numbered { origin: 7, token: 1, first: 0, last: u64::MAX }],
         next: Some(numbered(0, 0, 0)),
+        heads: vec![Head { stream: StreamId { origin: 8, token: 1 }, service: "".into(), position: position(1 << 48) }],
     };
     let token = Token { number: node.comparison.into() };
     driver.tell(&mut node, Input::Answer { token, from: 3, answer: Answer::Differs(endless) });
@@ -407,7 +433,8 @@ fn malformed_input_does_not_panic() {
     let last = Rumor { hop: u32::MAX, age: Duration::MAX, ..rumor(numbered(7, 1, u64::MAX), 1) };
     std::assert_matches!(driver.ask(&mut node, 3, Request::Push(last)).0, Answer::Disbelieved(_));
     let old = Rumor { hop: u32::MAX, age: Duration::MAX, ..rumor(numbered(7, 1, 9), 1) };
-    assert_eq!(driver.ask(&mut node, 3, Request::Push(old)).0, Answer::Had);
+    assert_eq!(driver.ask(&mut node, 3, Request::Push(Rumor { previous: None, ..old.clone() })).0, Answer::Had);
+    assert_eq!(driver.ask(&mut node, 3, Request::Push(old)).0, Answer::Fresh);
     let long = rumor(Id::Opaque("x".repeat(1000).into()), 1);
     assert_eq!(driver.ask(&mut node, 3, Request::Push(long)).0, Answer::Busy);
     let zeroth = rumor(numbered(7, 1, 0), 1);

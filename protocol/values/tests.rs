@@ -291,7 +291,7 @@ proptest! {
                     has_forgotten = true;
                 }
                 ReplicaEvent::Restart => {
-                    let mut recorder = Recorder::new(&Memory::default(), 0);
+                    let mut recorder = Recorder::new(&Memory::default());
                     recorder.values(&Gid::all(), &mut replicas[node]);
                     durable::apply(&recorder.take(), &mut files[node]);
                     let saved = durable::read_values(&files[node]).unwrap().remove(&Gid::all()).unwrap_or_default();

@@ -123,11 +123,6 @@ impl Chronicle {
         self.0.borrow().iter().any(|(at, what)| time.contains(at) && is_meant(what))
     }
 
-    /// Whether a life of a node has ended since some time.
-    pub(crate) fn has_ended(&self, node: usize, since: Duration) -> bool {
-        self.has(since.., |what| matches!(what, Occurrence::End { node: ended, .. } if *ended == node))
-    }
-
     /// Whether a node has said farewell since some time. It does so at once if it is stopped while it runs, and at the end of a drain.
     pub(crate) fn has_stopped(&self, node: usize, since: Duration) -> bool {
         self.has(since.., |what| match what {
@@ -140,44 +135,6 @@ impl Chronicle {
     /// Whether a pause of a node has begun during a time.
     pub(crate) fn was_paused(&self, node: usize, time: Range<Duration>) -> bool {
         self.has(time, |what| matches!(what, Occurrence::Fault { fault, lasts: true } if *fault == Fault::Pause(node)))
-    }
-
-    /// Returns when a node has first started again since some time.
-    pub(crate) fn next_start(&self, node: usize, since: Duration) -> Option<Duration> {
-        let is_start = |what: &Occurrence| matches!(what, Occurrence::Start { node: started, .. } if *started == node);
-        self.0.borrow().iter().find(|(at, what)| *at >= since && is_start(what)).map(|(at, _)| *at)
-    }
-
-    /// Whether a partition, a cut or a pause keeps some node out of reach at or after a time.
-    pub(crate) fn separates_nodes_after(&self, time: Duration) -> bool {
-        let mut lasting = Vec::new();
-        for (at, what) in self.0.borrow().iter() {
-            if *at >= time && !lasting.is_empty() {
-                break;
-            }
-            match what {
-                Occurrence::Fault { fault: fault @ (Fault::Partition | Fault::Cut(..) | Fault::Pause(_)), lasts } => {
-                    lasting.retain(|other| other != fault);
-                    lasting.extend(lasts.then_some(*fault));
-                }
-                Occurrence::Heal => lasting.retain(|fault| matches!(fault, Fault::Pause(_))),
-                _ => {}
-            }
-        }
-        !lasting.is_empty()
-    }
-
-    /// Returns since when the network has been divided without a break, if it is at a time.
-    pub(crate) fn divided_since(&self, time: Duration) -> Option<Duration> {
-        let mut since = None;
-        for (at, what) in self.0.borrow().iter().take_while(|(at, _)| *at <= time) {
-            match what {
-                Occurrence::Fault { fault: Fault::Partition, lasts: true } => since = since.or(Some(*at)),
-                Occurrence::Fault { fault: Fault::Partition, lasts: false } | Occurrence::Heal => since = None,
-                _ => {}
-            }
-        }
-        since
     }
 
     /// Whether a node was killed during a time.

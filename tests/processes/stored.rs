@@ -14,8 +14,9 @@ use chinwag_protocol::{
     call::Rights,
     durable::{self, Memory},
     group::{Group, Groups},
+    identity::Nid,
     roster::{MemberTable, Rosters, StoredGroups},
-    rumor::SeenChange,
+    rumor::streams::StoredGossip,
     value::Value,
     wire,
 };
@@ -177,29 +178,25 @@ fn the_state_file_of_36db9e5_is_read_whole() {
     assert_lasting_state(&memory, OF_36DB9E5);
     assert_eq!((memory.life, memory.performing), (1_798_241_719_749, 1));
 
-    let never = i64::MIN;
-    let shown = |change: &SeenChange<_>| match change {
-        SeenChange::Horizons { numbered, opaque } => json!({"horizons": [numbered, opaque]}),
-        SeenChange::Opaque { id, born } => json!({"opaque": **id, "born": born}),
-        SeenChange::Life { origin, incarnation, seen } => {
-            let seen = seen.as_ref().unwrap();
-            assert_eq!(seen.horizon, never);
-            let stretches: Json = seen.stretches.iter().map(|one| json!([one.first, one.last, one.born])).collect();
-            json!([format!("{origin}"), incarnation, seen.watermark, seen.youngest, stretches])
-        }
+    let shown = |stored: &StoredGossip<Nid>| {
+        let opaque = stored.streamless.iter().map(|(id, stamp)| json!([id.to_string(), stamp.get()]));
+        let numbered = stored.inherited.iter().map(|(life, sequences)| {
+            json!([
+                life.origin.to_string(),
+                life.token,
+                Vec::from_iter(sequences.iter().map(|seen| [seen.start(), seen.end()]))
+            ])
+        });
+        opaque.chain(numbered).collect::<Json>()
     };
-    assert!(memory.gossip.values().all(|gossip| gossip.entered));
-    let seen: Json =
-        memory.gossip.iter().map(|(gid, of)| (gid.as_str(), of.seen.iter().map(shown).collect::<Json>())).collect();
-    let horizons = json!({"horizons": [never, never]});
+    let seen: Json = memory.gossip.groups.iter().map(|(gid, stored)| (gid.as_str(), shown(stored))).collect();
     let expected = json!({
-        "all": [horizons, [LEFT, 1798241719978_u64, 1, 1798241722351183_u64, []]],
-        "pair": [horizons, [STAYED, 1798241719853_u64, 1, 1798241724408101_u64, []]],
+        "all": [[LEFT, 1798241719978_u64, [[0, 1]]]],
+        "pair": [[STAYED, 1798241719853_u64, [[0, 1]]]],
         "town": [
-            horizons,
-            {"opaque": "opaque/1", "born": 1798241722213824_u64},
-            [STRANGER, 1798241722000_u64, 0, 1798241722236783_u64, [[7, 7, 1798241722237783_u64]]],
-            [STAYED, 1798241719853_u64, 3, 1798241722194936_u64, []],
+            ["opaque/1", 1798241722213824_u64],
+            [STRANGER, 1798241722000_u64, [[0, 0], [7, 7]]],
+            [STAYED, 1798241719853_u64, [[0, 3]]],
         ],
     });
     assert_eq!(seen, expected);

@@ -213,8 +213,7 @@ fn a_put_is_answered_at_once_with_refusing_members_and_after_300_ms_with_silent_
 fn messages_of_a_node_whose_clock_was_set_back_are_performed() {
     for seed in 1..=sized(1, 5) {
         let result = network(seed, 6).run(|net| async move {
-            // the other nodes learn as many lives of the node as they remember
-            for life in 0..chinwag_protocol::rumor::GossipConfig::default().lives {
+            for life in 0..4 {
                 let message = format!("life {life}");
                 net.tell(0, &message);
                 let all = |net: &Net| (1..6).all(|node| net.heard(node).iter().any(|heard| *heard.message == *message));

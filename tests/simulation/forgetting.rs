@@ -246,7 +246,7 @@ fn a_node_that_was_removed_from_all_leaves_its_groups_while_it_hangs() {
 #[test]
 fn a_node_counts_its_overflows_and_the_steps_of_its_clock() {
     let mut settings = Settings::default();
-    settings.bounds = [(Bounded::Positions, 2)].into_iter().collect();
+    settings.bounds = [(Bounded::Origins, 2)].into_iter().collect();
     let test = Simulation::new(1).nodes(3).settings(settings).run(async |net| {
         let counts = async |node| {
             let load = net.node(node).status().load().await.unwrap();
@@ -261,8 +261,8 @@ fn a_node_counts_its_overflows_and_the_steps_of_its_clock() {
         net.tell(2, "from 2");
         net.jump_clock(1, 5_000).unwrap();
         net.advance(Duration::from_secs(1)).await;
-        assert_eq!(counts(0).await, ["overflows.positions 1"]);
-        assert_eq!(counts(1).await, ["clockSteps 1", "overflows.positions 1"]);
+        assert_eq!(counts(0).await, ["overflows.origins 1"]);
+        assert_eq!(counts(1).await, ["clockSteps 1", "overflows.origins 1"]);
     });
     test.unwrap();
 }

@@ -86,7 +86,7 @@ fn a_node_enters_all_as_soon_as_it_has_a_peer_there() {
         // the other node does not exist, so no message and no probe makes this node enter
         node.groups().put("others", [at(2)]).await.unwrap();
         let met = tokio::time::Instant::now();
-        until("the node asks for earlier messages", async || network.receivers_of("enter").contains(&at(2))).await;
+        until("the node compares its rumors", async || network.receivers_of("compare").contains(&at(2))).await;
         assert!(met.elapsed() <= Duration::from_millis(100), "{:?}", met.elapsed());
     });
 }

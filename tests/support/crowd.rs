@@ -65,9 +65,6 @@ impl Members {
                 Answer::Compared(peer::Compared { stated, from, parts, differing, entries, next })
             }
             Body::Gossip(gossip) => Answer::Gossip(match gossip.request {
-                rumor::Request::Enter { .. } => {
-                    rumor::Answer::Seen(rumor::History { entered: true, ..Default::default() })
-                }
                 rumor::Request::Compare { .. } => rumor::Answer::Same,
                 rumor::Request::Push(_) => rumor::Answer::Fresh,
                 _ => rumor::Answer::Noted,

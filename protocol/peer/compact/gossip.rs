@@ -82,9 +82,7 @@ fn at_once<S: serde::Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S
 impl<'a> IdForm<'a> {
     fn of(id: &'a Id<Nid>) -> IdForm<'a> {
         match id {
-            Id::Numbered { origin, token, sequence } => {
-                IdForm::Numbered(origin.as_bytes(), *token, *sequence)
-            }
+            Id::Numbered { origin, token, sequence } => IdForm::Numbered(origin.as_bytes(), *token, *sequence),
             Id::Opaque(text) => IdForm::Opaque(text),
         }
     }

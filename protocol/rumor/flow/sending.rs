@@ -94,7 +94,8 @@ impl<P: PeerId, W> OriginState<P, W> {
         let (to, mark) = self.questions.pop_front()?;
         if self.marked.0 != mark {
             let retained = context.host.clock(context.now).saturating_sub(context.gossip.config.retained_age);
-            self.marked = (mark, context.gossip.ledger.open_heads().filter(|head| head.position.stamp >= retained).collect());
+            self.marked =
+                (mark, context.gossip.ledger.open_heads().filter(|head| head.position.stamp >= retained).collect());
         }
         Some(Output::Ask { to, question: Question::Progress { mark, heads: self.marked.1.clone() } })
     }

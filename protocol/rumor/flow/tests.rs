@@ -1,18 +1,23 @@
-//! What a flow makes of the positions that a witness claims.
+//! Whom a flow asks for missing rumors, and when it gives them up.
 
 use std::{sync::Arc, time::Duration};
 
-use super::{Context, Flow, Host, Input, Output, Position, Question, Reply};
-use crate::rumor::{Gossip, Id, Place, Progress, View};
+use super::{Context, Flow, Host, Input, Output, Reply};
+use crate::{
+    Chance,
+    clock::HybridTime,
+    rumor::{self, Gossip, Head, Position, Progress, StreamId, View},
+};
 
 const ME: u32 = 1;
 const ORIGIN: u32 = 2;
-const MEMBERS: [u32; 3] = [ME, ORIGIN, 3];
-const HOUR: Duration = Duration::from_hours(1);
+const MEMBER: u32 = 3;
+const MEMBERS: [u32; 3] = [ME, ORIGIN, MEMBER];
+const TICK: Duration = Duration::from_millis(200);
+const RETAINED_AGE: Duration = Duration::from_mins(10);
 
 struct FlowNode {
-    has_origin_failed: bool,
-    has_membership: bool,
+    misses_another: bool,
 }
 
 impl View<u32> for FlowNode {
@@ -29,16 +34,12 @@ impl View<u32> for FlowNode {
     }
 }
 
-impl Host<u32, u64, ()> for FlowNode {
+impl Host<u32, ()> for FlowNode {
     fn is_member(&self, _: u32) -> bool {
         true
     }
 
-    fn is_stopping(&self) -> bool {
-        false
-    }
-
-    fn has_room_for(&self, _: u32) -> bool {
+    fn is_ready(&self) -> bool {
         true
     }
 
@@ -47,82 +48,99 @@ impl Host<u32, u64, ()> for FlowNode {
     }
 
     fn stall_time(&self) -> Duration {
-        HOUR
+        RETAINED_AGE
     }
 
-    fn has_ended(&self, _: u32, _: u64) -> bool {
-        self.has_origin_failed
-    }
-
-    fn detects_failures(&self) -> bool {
-        self.has_membership
-    }
-
-    fn misses_another(&self, _: u32, _: Duration) -> bool {
+    fn has_left(&self, _: u32) -> bool {
         false
     }
 
-    fn promise(&self, _: &mut u64) {}
+    fn misses_another(&self, _: u32, _: Duration) -> bool {
+        self.misses_another
+    }
+
+    fn private_edit(&self) -> HybridTime {
+        HybridTime::ZERO
+    }
 
     fn is_abandoned(&self, (): &()) -> bool {
         false
     }
 }
 
-/// Returns the answer that the origin has sent so many rumors an hour ago.
-fn has_sent(count: u64) -> Reply<u32> {
-    let position = Position { origin: ORIGIN, place: Place { life: 1, previous: count, number: count }, age: HOUR };
-    Reply::Positions { life: 1, positions: Vec::from_iter((count > 0).then_some(position)) }
+/// How a search ends.
+#[derive(Debug, PartialEq, Eq)]
+enum End {
+    Fetch { holder: u32 },
+    Gap { missed: u64 },
 }
 
-/// Witnesses claim a thousand rumors, and the origin answers so. Later, its rumor with the sequence `next` arrives. Returns what the
-/// member does.
-fn after_a_claim(host: &FlowNode, of_origin: &Reply<u32>, next: u64) -> Vec<String> {
-    let mut gossip = Gossip::<u32, &str>::new(ME, 1, Arc::default());
+/// Lets a member hear of three rumors that it lacks. Returns how its search ends, when, and whom it has asked.
+fn search(host: &FlowNode, of_origin: &Reply, of_member: &Reply) -> (End, Duration, Vec<u32>) {
+    let mut gossip = Gossip::<u32, &str>::new(ME, Arc::default());
+    let position = Position { sequence: 3, stamp: HybridTime::new(1), messages: 3, ..Position::default() };
+    gossip
+        .take_heads(host, &[Head { stream: StreamId { origin: ORIGIN, token: 1 }, service: "desk".into(), position }]);
     let mut flow = Flow::default();
-    let mut done = Vec::new();
-    let id = Id::Numbered { origin: ORIGIN, incarnation: 1, sequence: next };
-    let place = Some(Place { life: 1, previous: next - 1, number: next - 1 });
-    let arrived = Input::Arrived { id, place, replayed: 0, messages: 1, bytes: 0, is_news: false, rumor: next };
-    let inputs = [Input::Returned].into_iter().chain((0..30).map(|_| Input::Timer)).chain([arrived]);
-    for (second, input) in (0..).zip(inputs) {
-        let now = 2 * HOUR + Duration::from_secs(second);
+    let mut asked = Vec::new();
+    for now in (0..4_000).map(|ticks| TICK * ticks) {
+        let mut out = Vec::new();
+        gossip.deliver(&mut rumor::Context { now, view: host, fanout: 1, chance: &mut Chance::new(1) }, &mut out);
+        if let [rumor::Output::Gap(gap)] = &out[..] {
+            assert_eq!((gap.origin, &*gap.service), (ORIGIN, "desk"));
+            return (End::Gap { missed: gap.missed }, now, asked);
+        }
         let context = &mut Context { now, gossip: &mut gossip, host };
-        let mut first = flow.handle(context, input);
-        while let Some(output) = first.take().or_else(|| flow.poll(context)) {
+        flow.handle(context, Input::Timer);
+        while let Some(output) = flow.poll(context) {
             match output {
                 Output::Ask { to, question } => {
-                    let reply = if question == Question::OwnPosition { of_origin.clone() } else { has_sent(1_000) };
-                    first = flow.handle(context, Input::Answered { from: to, question, asked: now, reply });
+                    if !asked.contains(&to) {
+                        asked.push(to);
+                    }
+                    let reply = if to == ORIGIN { of_origin } else { of_member };
+                    flow.handle(context, Input::Answered { from: to, question, reply: reply.clone() });
                 }
-                Output::Seek(_) => done.push("pull".to_owned()),
-                Output::Gap { missed, .. } => done.push(format!("gap of {missed}")),
-                Output::Perform(rumor) => done.push(format!("perform {rumor}")),
+                Output::Fetch { holder, .. } => return (End::Fetch { holder }, now, asked),
                 _ => {}
             }
         }
     }
-    done.dedup();
-    done
+    panic!("the search does not end");
+}
+
+fn holds_none(is_sending: bool) -> Reply {
+    Reply::Holds { sequences: Vec::new(), is_sending }
 }
 
 #[test]
-fn only_a_living_origin_says_how_far_it_has_come() {
-    let host = FlowNode { has_origin_failed: false, has_membership: true };
-    assert_eq!(after_a_claim(&host, &has_sent(3), 4), ["pull", "gap of 3", "perform 4"]);
-    assert_eq!(after_a_claim(&host, &has_sent(0), 1), ["perform 1"]);
-    assert_eq!(after_a_claim(&host, &Reply::Silent, 1), ["perform 1"]);
+fn a_member_asks_the_origin_first_and_then_its_peers() {
+    let host = FlowNode { misses_another: false };
+    let holds_all = Reply::Holds { sequences: vec![1..=3], is_sending: false };
+    let (end, _, asked) = search(&host, &holds_all, &holds_all);
+    assert_eq!((end, asked), (End::Fetch { holder: ORIGIN }, vec![ORIGIN]));
+    let (end, _, asked) = search(&host, &Reply::Unable, &holds_all);
+    assert_eq!((end, asked), (End::Fetch { holder: MEMBER }, vec![ORIGIN, MEMBER]));
 }
 
 #[test]
-fn a_lie_does_not_silence_an_origin_that_was_taken_for_dead() {
-    let host = FlowNode { has_origin_failed: true, has_membership: true };
-    assert_eq!(after_a_claim(&host, &Reply::Silent, 1), ["pull", "gap of 1000", "perform 1"]);
+fn rumors_that_everybody_has_dropped_are_a_gap_within_seconds() {
+    for (misses_another, of_member) in [(false, holds_none(false)), (true, Reply::Silent)] {
+        let (end, at, asked) = search(&FlowNode { misses_another }, &holds_none(true), &of_member);
+        assert_eq!((end, asked), (End::Gap { missed: 3 }, vec![ORIGIN, MEMBER]));
+        assert!(at < Duration::from_secs(3), "{at:?}");
+    }
 }
 
 #[test]
-fn without_membership_an_expired_claim_counts_only_if_its_origin_is_silent() {
-    let host = FlowNode { has_origin_failed: false, has_membership: false };
-    assert_eq!(after_a_claim(&host, &has_sent(0), 1), ["perform 1"]);
-    assert_eq!(after_a_claim(&host, &Reply::Silent, 1), ["pull", "gap of 1000", "perform 1"]);
+fn a_node_that_may_hold_the_rumors_is_awaited_for_as_long_as_they_are_retained() {
+    for (misses_another, of_origin, of_member) in [
+        (false, Reply::Silent, holds_none(false)),
+        (false, Reply::Unable, Reply::Silent),
+        (true, Reply::Unable, holds_none(false)),
+    ] {
+        let (end, at, _) = search(&FlowNode { misses_another }, &of_origin, &of_member);
+        assert_eq!(end, End::Gap { missed: 3 });
+        assert!((RETAINED_AGE..RETAINED_AGE + Duration::from_secs(5)).contains(&at), "{at:?}");
+    }
 }

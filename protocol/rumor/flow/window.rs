@@ -268,9 +268,7 @@ mod tests {
     /// Starts rumors until the window is closed, at most a hundred. Members retain 40.
     fn send(window: &mut Window<u8>, now: Duration) -> usize {
         let config = GossipConfig { retained_count: 40, ..GossipConfig::default() };
-        let start = |_: &usize| {
-            window.admits(now, &config, || 1..=2).then(|| window.started(now, 10)).is_some()
-        };
+        let start = |_: &usize| window.admits(now, &config, || 1..=2).then(|| window.started(now, 10)).is_some();
         (0..100).take_while(start).count()
     }
 

@@ -26,9 +26,9 @@ use crate::{
     rumor::{
         Context, Output, Token, View,
         gossip::Gossip,
-        store::HeldRumor,
         message::{Answer, Content, Id, Request, Size},
         repair::arriving::LONG_PUSH,
+        store::HeldRumor,
         turn::Turn,
     },
 };

@@ -6,9 +6,9 @@ use crate::{
     peer_id::PeerId,
     rumor::{
         gossip::Gossip,
-        store::Served,
         message::{Content, Id, Size},
         push::{arcs::Handover, traffic::SentRequest},
+        store::Served,
         turn::Turn,
     },
     time::{Micros, micros},

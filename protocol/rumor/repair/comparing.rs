@@ -313,10 +313,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 /// Returns whether all ids of a stretch are less than an id.
 fn is_below<P: Ord>(stretch: &Stretch<P>, id: &Id<P>) -> bool {
     match (stretch, id) {
-        (
-            Stretch::Numbered { origin, token, last, .. },
-            Id::Numbered { origin: of, token: other, sequence },
-        ) => (origin, token, last) < (of, other, sequence),
+        (Stretch::Numbered { origin, token, last, .. }, Id::Numbered { origin: of, token: other, sequence }) => {
+            (origin, token, last) < (of, other, sequence)
+        }
         (Stretch::Opaque(text), Id::Opaque(other)) => text < other,
         (Stretch::Numbered { .. }, Id::Opaque(_)) => true,
         (Stretch::Opaque(_), Id::Numbered { .. }) => false,
@@ -326,10 +325,9 @@ fn is_below<P: Ord>(stretch: &Stretch<P>, id: &Id<P>) -> bool {
 /// Returns whether a stretch that is not below an id contains the id.
 fn holds<P: Ord>(stretch: &Stretch<P>, id: &Id<P>) -> bool {
     match (stretch, id) {
-        (
-            Stretch::Numbered { origin, token, first, .. },
-            Id::Numbered { origin: of, token: other, sequence },
-        ) => origin == of && token == other && first <= sequence,
+        (Stretch::Numbered { origin, token, first, .. }, Id::Numbered { origin: of, token: other, sequence }) => {
+            origin == of && token == other && first <= sequence
+        }
         (Stretch::Opaque(text), Id::Opaque(other)) => text == other,
         _ => false,
     }

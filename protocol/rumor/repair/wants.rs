@@ -210,7 +210,7 @@ mod tests {
     #[test]
     fn a_peer_that_has_ended_is_not_asked_again() {
         let mut wants = Wants::default();
-        let [lost, held] = [1, 2].map(|sequence| Id::Numbered { origin: 1, incarnation: 1, sequence });
+        let [lost, held] = [1, 2].map(|sequence| Id::Numbered { origin: 1, token: 1, sequence });
         for (id, from) in [(&lost, 1), (&held, 1), (&held, 2)] {
             wants.note(id, from, Discovery::Offered, 100);
         }
@@ -226,7 +226,7 @@ mod tests {
     fn pulls_shrink_after_a_full_answer_and_grow_again() {
         let mut wants = Wants::default();
         for sequence in 1..=100 {
-            wants.note(&Id::Numbered { origin: 1, incarnation: 1, sequence }, 1, Discovery::Compared, 100);
+            wants.note(&Id::Numbered { origin: 1, token: 1, sequence }, 1, Discovery::Compared, 100);
         }
         wants.note_answer(1, true);
         let asked = [1, 2, 3, 4].map(|number| {

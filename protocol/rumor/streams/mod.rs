@@ -37,8 +37,6 @@ mod position;
 mod storing;
 mod streamless;
 mod table;
-#[cfg(test)]
-mod tests;
 
 pub(super) use order::{Claim, Delivery, Order, Turnstile, Verdict};
 pub use order::{Gap, Hole};

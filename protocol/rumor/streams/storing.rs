@@ -87,7 +87,10 @@ impl<P> StoredGossip<P> {
 pub enum SeenChange<P> {
     Stream(StreamId<P>, Option<StoredStream>),
     Streamless(Id<P>, Option<HybridTime>),
-    Floors { floor: HybridTime, streamless_floor: HybridTime },
+    Floors {
+        floor: HybridTime,
+        streamless_floor: HybridTime,
+    },
     /// The inherited sequences are no longer needed.
     InheritanceEnded,
 }

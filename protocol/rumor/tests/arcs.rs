@@ -206,7 +206,9 @@ fn a_comparison_leaves_a_rumor_to_its_arcs_for_a_tick_and_brings_it_then() {
     driver.hand(&mut relay, push, &arc);
     let mut listed = |after| {
         driver.now += Duration::from_millis(after);
-        let (Answer::Differs(page), _) = driver.ask(&mut relay, 1, Request::Compare { hash: 0, after: None }) else {
+        let (Answer::Differs(page), _) =
+            driver.ask(&mut relay, 1, Request::Compare { hash: 0, after: None, buckets: Vec::new() })
+        else {
             panic!()
         };
         page.held.len()

@@ -2,7 +2,11 @@
 
 use std::collections::VecDeque;
 
-use super::*;
+use super::{
+    crashes::{process, store},
+    *,
+};
+use crate::rumor::streams::StoredGossip;
 
 const ORIGIN: u32 = 0;
 const VICTIM: u32 = 1;
@@ -17,13 +21,29 @@ struct OriginAndVictim {
     /// What the victim has run.
     performed: Vec<&'static str>,
     pulls: usize,
+    /// The stream of the origin.
+    stream: StreamId<u32>,
 }
 
 impl OriginAndVictim {
-    /// Two nodes that cannot reach each other yet.
+    /// Two nodes that cannot reach each other, after a first rumor that has shown the stream of the origin.
     fn divided() -> OriginAndVictim {
-        let nodes = [node(ORIGIN), node(VICTIM).noting_changes()];
-        OriginAndVictim { driver: Driver::of(2), nodes, is_divided: true, performed: Vec::new(), pulls: 0 }
+        let mut driver = Driver::of(2);
+        let mut nodes = [node(ORIGIN), process(VICTIM, &StoredGossip::default())];
+        let out = driver.broadcast(&mut nodes[0], LARGE);
+        let (stream, _) = started(&out).place().unwrap();
+        let mut pair = OriginAndVictim { driver, nodes, is_divided: false, performed: Vec::new(), pulls: 0, stream };
+        pair.carry(ORIGIN, out);
+        OriginAndVictim { is_divided: true, performed: Vec::new(), ..pair }
+    }
+
+    /// Returns a forgery of the rumor that is so many after the first one.
+    fn forgery(&self, later: u64) -> Rumor<u32, &'static str> {
+        Rumor { message: "forged", ..rumor(self.stream.rumor(1 + later), 1) }
+    }
+
+    fn expiring(&self, later: u64) -> Rumor<u32, &'static str> {
+        Rumor { age: GossipConfig::default().retained_age, ..self.forgery(later) }
     }
 
     /// Carries out the outputs of a node, and all that follow from them.
@@ -83,22 +103,14 @@ impl OriginAndVictim {
     }
 }
 
-fn forgery(sequence: u64) -> Rumor<u32, &'static str> {
-    Rumor { message: "forged", ..rumor(numbered(ORIGIN, 1, sequence), 1) }
-}
-
-fn expiring(sequence: u64) -> Rumor<u32, &'static str> {
-    Rumor { age: GossipConfig::default().retained_age, ..forgery(sequence) }
-}
-
 #[test]
 fn a_push_of_the_real_rumor_corrects_a_forgery_once() {
     let mut pair = OriginAndVictim::divided();
-    pair.lie(forgery(1));
+    pair.lie(pair.forgery(1));
     pair.is_divided = false;
     pair.start();
     assert_eq!(pair.performed, ["forged", "news"]);
-    pair.lie(forgery(1));
+    pair.lie(pair.forgery(1));
     pair.wait(10);
     assert_eq!((pair.performed.len(), pair.pulls), (2, 1));
     assert!(pair.agree() && pair.nodes[1].traffic.is_none());
@@ -109,10 +121,9 @@ fn a_forgery_that_comes_second_is_not_performed() {
     let mut pair = OriginAndVictim::divided();
     pair.heal();
     pair.start();
-    pair.lie(forgery(1));
-    pair.lie(Rumor { former: Some((1, 1)), ..forgery(2) });
+    pair.lie(pair.forgery(1));
     assert_eq!(pair.performed, ["news"]);
-    assert!(pair.nodes[1].store.get(&numbered(ORIGIN, 1, 1)).is_some_and(|held| held.message == "news"));
+    assert!(pair.nodes[1].store.get(&pair.stream.rumor(2)).is_some_and(|held| held.message == "news"));
 }
 
 #[test]
@@ -120,7 +131,7 @@ fn a_comparison_finds_a_forgery_at_any_place_among_the_real_rumors() {
     let few = (1..=7).flat_map(|count| (1..=count).map(move |forged| (count, forged)));
     for (count, forged) in few.chain([(1_000, 666)]) {
         let mut pair = OriginAndVictim::divided();
-        pair.lie(forgery(forged));
+        pair.lie(pair.forgery(forged));
         (0..count).for_each(|_| pair.start());
         pair.heal();
         assert_eq!((pair.real() as u64, pair.agree()), (count, true), "{forged} of {count}");
@@ -129,46 +140,25 @@ fn a_comparison_finds_a_forgery_at_any_place_among_the_real_rumors() {
 
 #[test]
 fn a_forgery_that_hides_from_comparisons_displaces_nothing() {
-    let renamed = Rumor { former: Some((1, 1)), ..forgery(9) };
-    for lies in [vec![expiring(1)], vec![renamed.clone()], vec![forgery(1), renamed]] {
-        for heals_first in [false, true] {
-            let mut pair = OriginAndVictim::divided();
-            for lie in &lies {
-                pair.lie(lie.clone());
-            }
-            pair.is_divided = !heals_first;
-            pair.wait(10);
-            pair.start();
-            pair.heal();
-            assert_eq!(pair.real(), 1, "{lies:?}, {heals_first}");
-        }
+    for heals_first in [false, true] {
+        let mut pair = OriginAndVictim::divided();
+        pair.lie(pair.expiring(1));
+        pair.is_divided = !heals_first;
+        pair.wait(10);
+        pair.start();
+        pair.heal();
+        assert_eq!(pair.real(), 1, "{heals_first}");
     }
 }
 
 #[test]
-fn an_old_forgery_with_a_high_number_does_not_silence_an_origin() {
+fn an_origin_that_hears_of_a_head_above_its_own_opens_a_new_stream() {
     let mut pair = OriginAndVictim::divided();
-    pair.lie(expiring(1_000_000));
-    pair.wait(10);
-    pair.start();
-    pair.heal();
-    assert_eq!(pair.real(), 1, "the gap below the forgery is still open");
-    pair.wait(700);
-    pair.start();
-    assert_eq!(pair.real(), 2, "the origin has continued above the forgery");
-}
-
-#[test]
-fn an_origin_is_heard_again_after_a_forgery_that_everybody_has_forgotten() {
-    let mut pair = OriginAndVictim::divided();
-    (1..=3).for_each(|step| pair.lie(expiring(step << 32)));
-    pair.wait(700);
-    assert_eq!(pair.nodes[1].load().doubted, 0);
-    assert!(pair.pulls <= 601, "an origin that does not answer is asked once per tick: {}", pair.pulls);
-    pair.heal();
-    pair.start();
-    pair.wait(2);
-    assert_eq!(pair.real(), 0, "the node cannot tell whether it has performed this one");
+    pair.driver.tell_head(&mut pair.nodes[1], pair.stream, 1_000_000);
+    assert_eq!(pair.driver.give_up(&mut pair.nodes[1]), ["gap of 999999"]);
+    pair.is_divided = false;
+    let out = pair.driver.tell(&mut pair.nodes[0], Input::Timer(Timer::Tick));
+    pair.carry(ORIGIN, out);
     pair.start();
     assert_eq!(pair.real(), 1);
 }
@@ -178,9 +168,13 @@ fn a_restarted_node_that_is_sent_a_forgery_does_not_perform_the_real_rumor_again
     let mut pair = OriginAndVictim::divided();
     pair.heal();
     pair.start();
-    let remembered = Remembered { life: 1, entered: true, seen: pair.nodes[1].take_changes(0) };
-    pair.nodes[1] = Gossip::resume(VICTIM, 2, Arc::default(), remembered, 0, None);
-    pair.lie(forgery(1));
+    let mut stored = StoredGossip::default();
+    for sequence in [1, 2] {
+        pair.nodes[1].ledger_mut().begin(&pair.stream.rumor(sequence), 0);
+    }
+    store(&mut pair.nodes[1], &mut stored);
+    pair.nodes[1] = process(VICTIM, &stored);
+    pair.lie(pair.forgery(1));
     assert!(!pair.agree());
     pair.wait(10);
     assert_eq!(pair.performed, ["news"]);
@@ -190,7 +184,7 @@ fn a_restarted_node_that_is_sent_a_forgery_does_not_perform_the_real_rumor_again
 #[test]
 fn a_busy_node_performs_the_real_rumor_later() {
     let mut pair = OriginAndVictim::divided();
-    pair.lie(forgery(1));
+    pair.lie(pair.forgery(1));
     pair.start();
     pair.nodes[1].set_full(true);
     pair.heal();
@@ -203,9 +197,9 @@ fn a_busy_node_performs_the_real_rumor_later() {
 #[test]
 fn doubts_are_bounded_and_a_silent_origin_does_not_hold_up_others() {
     let mut pair = OriginAndVictim::divided();
-    pair.nodes[1] = node_with(VICTIM, |config| config.wanted = 8);
-    pair.lie(expiring(1));
-    (1..=20).for_each(|sequence| pair.lie(Rumor { id: numbered(7, 1, sequence), ..expiring(1) }));
+    pair.nodes[1].configure(Arc::new(GossipConfig { wanted: 8, ..GossipConfig::default() }));
+    pair.lie(pair.expiring(1));
+    (1..=20).for_each(|sequence| pair.lie(Rumor { id: numbered(7, sequence, 2), ..pair.expiring(1) }));
     assert_eq!(pair.nodes[1].load().doubted, 8);
     pair.start();
     pair.heal();
@@ -213,48 +207,13 @@ fn doubts_are_bounded_and_a_silent_origin_does_not_hold_up_others() {
 }
 
 #[test]
-fn a_made_up_former_id_does_not_suppress_the_real_rumor() {
-    let mut pair = OriginAndVictim::divided();
-    pair.heal();
-    pair.start();
-    pair.is_divided = true;
-    pair.start();
-    pair.lie(Rumor { former: Some((1, 1)), ..rumor(numbered(ORIGIN, 1, 2), 1) });
-    assert_eq!(pair.real(), 1);
-    pair.heal();
-    assert_eq!(pair.real(), 2);
-}
-
-#[test]
-fn a_rumor_that_its_origin_is_made_to_send_again_is_performed_once() {
-    for first in [forgery(1), rumor(numbered(ORIGIN, 1, 1), 1)] {
-        let mut pair = OriginAndVictim::divided();
-        pair.lie(first);
-        let push = sends(&pair.driver.broadcast(&mut pair.nodes[0], LARGE)).remove(0);
-        let out = pair.driver.answer(&mut pair.nodes[0], &push, Answer::Stale { incarnation: 1 });
-        assert_eq!(pair.nodes[0].incarnation(), 2);
-        pair.carry(ORIGIN, out);
-        pair.heal();
-        assert_eq!(pair.real(), 1);
-    }
-}
-
-#[test]
-fn an_origin_keeps_a_rumor_that_another_node_claims_to_have_renamed() {
-    let mut pair = OriginAndVictim::divided();
-    pair.start();
-    let renamed = Rumor { former: Some((1, 1)), ..rumor(numbered(ORIGIN, 0, 1), 1) };
-    pair.driver.ask(&mut pair.nodes[0], LIAR, Request::Push(renamed));
-    assert_eq!(pair.nodes[0].store.own().count(), 1);
-}
-
-#[test]
 fn a_restarted_origin_does_not_vouch_for_what_it_was_sent() {
     let mut pair = OriginAndVictim::divided();
     pair.heal();
     pair.start();
-    pair.nodes[0] = Gossip::new(ORIGIN, 2, Arc::default());
-    pair.driver.ask(&mut pair.nodes[0], LIAR, Request::Push(forgery(1)));
+    pair.nodes[0] = node(ORIGIN);
+    let forgery = pair.forgery(1);
+    pair.driver.ask(&mut pair.nodes[0], LIAR, Request::Push(forgery));
     pair.wait(10);
     assert_eq!((pair.performed, pair.pulls), (vec!["news"], 1));
 }

@@ -30,7 +30,8 @@ fn rumors_are_retained_by_count_bytes_and_age() {
     assert_eq!(given.len(), 0, "trimmed to one rumor: the large one was older: {given:?}");
     let ancient = Rumor { age: Duration::from_secs(11), ..rumor(numbered(9, 1, 1), 1) };
     let (answer, out) = driver.ask(&mut holder, 9, Request::Push(ancient));
-    assert_eq!((answer, performs(&out)), (Answer::Had, 0));
+    assert_eq!((answer, performs(&out)), (Answer::Fresh, 1), "only its stamp says whether a rumor is owed");
+    assert!(holder.store.get(&numbered(9, 1, 1)).is_none());
 }
 
 #[test]
@@ -141,7 +142,7 @@ fn a_late_joiner_receives_all_rumors_in_bounded_steps() {
         performed += performs(&out);
         open.extend(sends(&out));
     }
-    assert_eq!((performed, largest, pages), (50, 2, 10));
+    assert_eq!((performed, joiner.held_back(), largest, pages), (30, 20, 2, 10));
     assert_eq!(joiner.load().retained, 50);
 }
 
@@ -234,7 +235,7 @@ fn a_node_releases_its_memory_when_it_comes_to_rest() {
     assert!(origin.traffic.is_none());
     driver.now += Duration::from_secs(700);
     driver.tell(&mut origin, Input::Timer(Timer::Tick));
-    assert_eq!(origin.load(), Load::default());
+    assert_eq!(origin.load(), Load { streams: 1, ..Load::default() });
 }
 
 #[test]
@@ -261,7 +262,7 @@ fn calm_rumors_are_sent_to_few_not_repeated_and_soon_forgotten() {
     driver.now += Duration::from_secs(61);
     driver.tell(&mut origin, Input::Timer(Timer::Tick));
     assert_eq!(origin.load().retained, 1);
-    let old = Rumor { id: numbered(7, 1, 1), age: Duration::from_secs(61), ..pushed.clone() };
+    let old = Rumor { id: numbered(7, 1, 1), previous: None, age: Duration::from_secs(61), ..pushed.clone() };
     let (answer, out) = driver.ask(&mut origin, 7, Request::Push(old));
     assert_eq!((answer, performs(&out)), (Answer::Had, 0));
 }

@@ -167,14 +167,15 @@ fn a_node_does_not_slow_down_while_a_peer_that_cannot_compare_may_lack_a_rumor()
 }
 
 #[test]
-fn expired_rumors_do_not_count_in_the_hash() {
+fn only_the_heads_count_in_the_hash_when_the_rumors_have_expired() {
     let (mut driver, mut holder) = (Driver::of(3), node(0));
     assert_eq!(holder.hash(driver.now), 0);
     driver.broadcast(&mut holder, 9);
-    assert_ne!(holder.hash(driver.now), 0);
+    let hash = holder.ledger.digest();
+    assert_ne!(holder.hash(driver.now), hash);
     driver.now += Duration::from_secs(601);
-    let (answer, _) = driver.ask(&mut holder, 1, Request::Compare { hash: 0, after: None });
-    assert_eq!((answer, holder.hash(driver.now)), (Answer::Same, 0));
+    let (answer, _) = driver.ask(&mut holder, 1, Request::Compare { hash, after: None, buckets: Vec::new() });
+    assert_eq!(answer, Answer::Same);
 }
 
 #[test]

@@ -116,8 +116,6 @@ pub(crate) struct Network<S> {
     pub reached: u64,
     /// How often a node ran a rumor again, which must be never.
     pub repeated: u64,
-    /// When each node entered the group, if it has.
-    pub entered: Vec<Option<Duration>>,
     pub traffic: Traffic,
     out: Vec<Output<u32, u32>>,
 }
@@ -140,23 +138,21 @@ impl<S: Schedule> Network<S> {
             performed: Vec::new(),
             reached: 0,
             repeated: 0,
-            entered: Vec::new(),
             traffic: Traffic::default(),
             out: Vec::new(),
         };
         for me in 0..count {
-            network.add(Gossip::new(me, 1, config.clone()), Some(Duration::ZERO));
+            network.add(Gossip::new(me, config.clone()));
         }
         network
     }
 
-    /// Adds a node, and when it entered the group, if it has.
-    pub(crate) fn add(&mut self, node: Gossip<u32, u32>, entered: Option<Duration>) {
+    /// Adds a node.
+    pub(crate) fn add(&mut self, node: Gossip<u32, u32>) {
         self.all.insert(self.nodes.len() as u32);
         self.silent.push(BTreeSet::new());
         self.nodes.push(node);
         self.performed.push(BTreeMap::new());
-        self.entered.push(entered);
     }
 
     /// Starts a rumor at a node, unless the node has too many under way. Returns whether it has started.
@@ -242,6 +238,7 @@ impl<S: Schedule> Network<S> {
         let members = Members { listed, count: self.nodes.len() as u32, ring, silent: &self.silent[node as usize] };
         let mut context = Context { now: self.now, view: &members, fanout: self.fanout, chance: &mut self.chance };
         let result = call(&mut self.nodes[node as usize], &mut context, &mut self.out);
+        while self.nodes[node as usize].deliver(&mut context, &mut self.out) {}
         self.carry_out(node);
         result
     }
@@ -259,8 +256,8 @@ impl<S: Schedule> Network<S> {
                     self.schedule.send(self.now, sent, &mut self.chance);
                 }
                 Output::Timer { after, timer } => self.schedule.start_timer(self.now, node, timer, after),
-                Output::Entered => drop(self.entered[node as usize].get_or_insert(self.now)),
-                Output::Cancel { .. } | Output::Settled { .. } | Output::Reissued { .. } => {}
+                Output::Gap(gap) => unreachable!("no flow gives up a rumor here: {gap:?}"),
+                Output::Cancel { .. } | Output::Settled { .. } => {}
             }
         }
         self.out = out;

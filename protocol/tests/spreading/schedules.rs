@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chinwag_protocol::Chance;
-use chinwag_protocol::rumor::{Answer, Gossip, GossipConfig, Id, Input, Request, Rumor, Timer, Urgency};
+use chinwag_protocol::clock::HybridTime;
+use chinwag_protocol::rumor::{Answer, Gossip, GossipConfig, Id, Input, Ledger, Request, Rumor, Timer, Urgency};
 use proptest::prelude::*;
 use rand::RngExt;
 
@@ -51,8 +52,8 @@ impl Schedule for AnyOrder {
         if self.under_way.is_empty() || chance.random_ratio(1, 50) {
             let node = chance.random_range(0..nodes);
             self.tick = Some(node);
-            // a round of an entry, or a look at the receipts, if any are awaited
-            return Some((now, Event::Timer { node, timer: if chance.random() { Timer::Entry } else { Timer::Calm } }));
+            // a look at the receipts, if any are awaited
+            return Some((now, Event::Timer { node, timer: Timer::Calm }));
         }
         let at = chance.random_range(0..self.under_way.len() as u64) as usize;
         let event = self.under_way.swap_remove(at);
@@ -82,7 +83,8 @@ impl Network<AnyOrder> {
             age: Duration::ZERO,
             urgency: Urgency::Normal,
             replay: false,
-            former: None,
+            stamp: HybridTime::ZERO,
+            previous: None,
             size: bytes.into(),
             message,
         };
@@ -121,28 +123,25 @@ impl Network<AnyOrder> {
 }
 
 /// Nodes that have long been in a group, and others that join while rumors spread. A node runs once what is started
-/// after it entered, and not what was complete before.
+/// after it entered, and nothing from before.
 fn newcomers(
     (old, new, fanout, loss): (u32, u32, usize, f64),
-    mut config: GossipConfig,
+    config: &GossipConfig,
     rumors: &[(u32, usize, usize)],
     seed: u64,
 ) {
-    // the time at which an entry ends without an answer is tested elsewhere
-    config.entry_time = Duration::from_hours(1);
-    let mut network = Network::in_any_order(old, fanout, loss, &config, seed);
+    let mut network = Network::in_any_order(old, fanout, loss, config, seed);
     for _ in 0..5 {
         let first = network.chance.random_range(0..old);
         network.broadcast(first, 300);
         network.push_opaque(0, 300);
     }
-    // a push that is still under way is young, so any node that receives it runs it
-    let is_idle = |node: &Gossip<u32, u32>| node.load().requests + node.load().queued == 0;
-    network.run_until(300_000, |network| network.is_complete() && network.nodes.iter().all(is_idle));
+    network.run(20);
     let before = network.started.clone();
-    // they come together, and every node knows all of them
+    // they come together while rumors are under way, and every node knows all of them
+    let stay = HybridTime::new(network.now.as_micros() as u64);
     for me in old..old + new {
-        network.add(Gossip::newcomer(me, 1, Arc::new(config.clone())), None);
+        network.add(Gossip::resume(me, Arc::new(config.clone()), Ledger::default(), Some(stay)));
     }
     for me in old..old + new {
         network.handle(me, Input::Enter { through: Some(me % old) });
@@ -152,10 +151,8 @@ fn newcomers(
         network.run(*pause);
     }
     network.run_until(300_000, |network| {
-        network.entered.iter().zip(&network.performed).all(|(entered, performed)| {
-            let is_there = |(id, begun): &(Id<u32>, Duration)| Some(*begun) <= *entered || performed.contains_key(id);
-            entered.is_some() && network.started.iter().all(is_there)
-        })
+        let later = &network.started[before.len()..];
+        network.performed.iter().all(|performed| later.iter().all(|(id, _)| performed.contains_key(id)))
     });
     network.run(1_000);
     assert_eq!(network.repeated, 0, "{:?}", network.performed);
@@ -206,7 +203,7 @@ proptest! {
         rumors in proptest::collection::vec((0u32..9, 0usize..400, 0usize..60), 1..12),
         seed: u64,
     ) {
-        newcomers((old, new, fanout, loss), config, &rumors, seed);
+        newcomers((old, new, fanout, loss), &config, &rumors, seed);
     }
 
     #[test]

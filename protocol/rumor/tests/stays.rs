@@ -1,0 +1,74 @@
+//! When a stay begins and ends, and which stamp it has.
+
+use super::{order::STREAM, *};
+use crate::{clock::Birth, tenure::Tenure};
+
+fn stamp(sequence: u64) -> HybridTime {
+    position(sequence).stamp
+}
+
+fn born_at(sequence: u64) -> Option<Birth> {
+    let born = stamp(sequence);
+    Some(Birth { of_state: born, of_process: born, certain: born })
+}
+
+fn listed(since: u64, edit: u64) -> Tenure {
+    Tenure::Listed { since: Duration::from_secs(since), edit: Some(stamp(edit)) }
+}
+
+fn outsider() -> GossipNode {
+    Gossip::resume(0, Arc::default(), Ledger::default(), None)
+}
+
+#[test]
+fn a_stay_has_the_later_of_its_edit_and_the_birth_and_keeps_that_stamp() {
+    for (edit, birth) in [(3, 5), (5, 3)] {
+        let mut member = outsider();
+        assert!(member.follow(listed(1, edit), born_at(birth)));
+        assert!(!member.follow(listed(1, 9), born_at(birth)));
+        assert_eq!(member.stay(), Some(stamp(5)));
+    }
+}
+
+#[test]
+fn a_node_that_is_not_born_leaves_a_rumor_with_its_sender() {
+    let (mut driver, mut member) = (Driver::of(1), outsider());
+    member.follow(listed(1, 1), None);
+    assert_eq!(driver.ask(&mut member, 7, Request::Push(rumor(STREAM.rumor(1), 1))).0, Answer::Busy);
+    member.follow(listed(1, 1), born_at(1));
+    assert_eq!(driver.push_all(&mut member, &[1]), ["run 1"]);
+}
+
+#[test]
+fn the_rumors_in_doubt_after_a_lone_birth_are_a_gap() {
+    let (mut driver, mut member) = (Driver::of(1), outsider());
+    member.follow(listed(1, 1), born_at(2).map(|birth| Birth { certain: stamp(4), ..birth }));
+    assert_eq!(driver.push_all(&mut member, &[1, 2, 3, 4]), ["gap of 1", "gap of 1", "run 4"]);
+}
+
+#[test]
+fn a_push_begins_the_stay_of_an_unlisted_node_at_its_own_put_or_else_at_that_rumor() {
+    for (own_put, expected) in [(Some(stamp(2)), &["run 2", "run 3"][..]), (None, &["run 3"])] {
+        let (mut driver, mut guest) = (Driver::of(1), outsider());
+        guest.follow(Tenure::Unlisted { since: Duration::ZERO, own_put }, born_at(1));
+        driver.ask(&mut guest, 7, Request::Compare { hash: 1, after: None, buckets: Vec::new() });
+        assert!(!guest.is_in_group(), "a comparison does not say that its sender lists the node");
+        assert_eq!(driver.push_all(&mut guest, &[3, 2, 1]), expected);
+    }
+}
+
+#[test]
+fn a_removal_runs_what_waits_and_the_cursor_outlasts_the_stay() {
+    let (mut driver, mut member) = (Driver::of(1), outsider());
+    member.follow(listed(1, 1), born_at(1));
+    assert_eq!(driver.push_all(&mut member, &[1, 3]), ["run 1"]);
+    assert!(member.follow(Tenure::Removed, born_at(1)));
+    assert_eq!(deliveries(&driver.deliver(&mut member, Vec::new())), ["gap of 1", "run 3"]);
+    assert_eq!(driver.push_all(&mut member, &[4]), NOTHING);
+    // a wrong clock has stamped the second edit
+    member.follow(listed(2, 1), born_at(1));
+    assert_eq!(driver.push_all(&mut member, &[1, 2, 3, 4]), ["run 4"]);
+    member.follow(Tenure::Removed, born_at(1));
+    member.follow(listed(3, 7), born_at(1));
+    assert_eq!(driver.push_all(&mut member, &[6, 7, 5]), ["run 7"]);
+}
