@@ -54,7 +54,7 @@ use chinwag_protocol::{
 };
 
 #[cfg(feature = "dashboard")]
-use crate::http::dashboard::DashboardMode;
+use crate::dashboard_mode::DashboardMode;
 use crate::keys::{SecretError, SecretsConfig};
 #[cfg(feature = "tls")]
 use crate::tls::TlsFiles;

@@ -6,7 +6,7 @@ use chinwag_protocol::{swim::SwimConfig, value::Object};
 
 use crate::config::Config;
 #[cfg(feature = "dashboard")]
-use crate::http::dashboard::DashboardMode;
+use crate::dashboard_mode::DashboardMode;
 
 /// The least size that an option takes.
 const MIN_BYTES: usize = 64 << 10;

@@ -166,6 +166,8 @@ mod bind;
 mod builder;
 mod clock;
 mod config;
+#[cfg(feature = "dashboard")]
+mod dashboard_mode;
 mod data;
 mod ending;
 mod engine;
@@ -306,11 +308,11 @@ pub mod tools {
 pub use builder::Builder;
 pub use chinwag_actors::prelude::*;
 pub use config::{Config, ConfigError};
+#[cfg(feature = "dashboard")]
+pub use dashboard_mode::DashboardMode;
 pub use data::DataError;
 pub use engine::init;
 pub use guest::WorkerNode;
-#[cfg(feature = "dashboard")]
-pub use http::dashboard::DashboardMode;
 pub use http::{HttpTransport, RemoteEvents, hosted::watch_client};
 pub use keys::{SecretError, SecretsConfig};
 pub use launcher::ChildExit;

@@ -137,7 +137,10 @@ impl Setup {
 pub(crate) fn checked_address(config: &mut Config, entry: &mut Entry) -> Result<SocketAddr, StartError> {
     config.settings.membership.detection.check().map_err(ConfigError::from)?;
     let address = config.bind_address()?;
-    entry.owner = Owner::of(config, address.ip()).map_err(|why| not_bound(address, why))?;
+    if !config.is_open() {
+        let users = if config.all_users { Ok(Users::All) } else { Users::of_this_process(address.ip()) };
+        entry.owner = Some(Owner::of(users.map_err(|why| not_bound(address, why))?, &config.allowed_hosts));
+    }
     if !address.ip().is_loopback() {
         config.settings.rumors = entry.remote;
     }

@@ -9,17 +9,14 @@
 //! Anybody on the machine can mark a request. That gains nothing over calling the proxy, because a forwarded request has the rights of a
 //! caller on another machine.
 
-use std::{io, net::IpAddr};
-
 use chinwag_protocol::{
     call::{CallError, ErrorCode, ErrorKind},
     host,
 };
 
 use super::{request::Head, stated::Stated, users::Users};
-use crate::config::Config;
 
-/// Who may call a node that is not [open](Config::is_open).
+/// Who may call a node that has no secret or TLS, and was not opened to everybody.
 #[derive(Clone, Debug)]
 pub(crate) struct Owner {
     pub users: Users,
@@ -28,14 +25,9 @@ pub(crate) struct Owner {
 }
 
 impl Owner {
-    /// Returns the owner of a node at this address, or `None` if the node is open.
-    pub(crate) fn of(config: &Config, ip: IpAddr) -> io::Result<Option<Owner>> {
-        if config.is_open() {
-            return Ok(None);
-        }
-        let users = if config.all_users { Users::All } else { Users::of_this_process(ip)? };
-        let hosts = config.allowed_hosts.iter().map(|name| host::canonical(name).into_owned()).collect();
-        Ok(Some(Owner { users, hosts }))
+    /// Returns the owner of a node that admits these users, and the requests that proxies forward for these hosts.
+    pub(crate) fn of(users: Users, allowed_hosts: &[String]) -> Owner {
+        Owner { users, hosts: allowed_hosts.iter().map(|name| host::canonical(name).into_owned()).collect() }
     }
 
     /// Checks that a request is the owner's.

@@ -39,7 +39,6 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use self::access::Dashboard;
-pub use self::access::DashboardMode;
 use super::{
     gate::{Gate, Unauthorized},
     request::Head,

@@ -18,7 +18,6 @@ use chinwag_protocol::{
 
 use super::{LINK, messages::Reader, stream::LinkSource};
 use crate::{
-    Config,
     http::{
         gate::{Entry, Gate},
         hosts::{Hosts, from_browser},
@@ -26,6 +25,7 @@ use crate::{
         owner::Owner,
         request::Head,
         stated::Stated,
+        users::Users,
         version,
     },
     keys::Keys,
@@ -63,7 +63,7 @@ fn is_head_admitted(request: Head<'_>) -> Option<bool> {
     if from_browser(request, &stated, &hosts, &me).is_some() || version::check_caller(stated.version.first).is_err() {
         return Some(false);
     }
-    let unopened = Owner::of(&Config { all_users: true, ..Config::default() }, [127, 0, 0, 1].into()).ok()??;
+    let unopened = Owner::of(Users::All, &[]);
     let keys = Some(Arc::new(Keys::new(Keyring::parse(SECRET, KeyRole::Cluster).ok()?)));
     let gate = Gate::new(Entry { keys, admitted: Vec::new(), remote: Rights::ALL, owner: None }, &me, me.port());
     Some(
