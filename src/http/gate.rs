@@ -127,6 +127,16 @@ pub(super) struct Credentials {
 }
 
 impl Admitted {
+    /// Admits a caller that needs no key.
+    fn without_key(rights: Rights) -> Admitted {
+        Admitted { rights, stamp: None, known: None }
+    }
+
+    /// Admits a caller that has proved to know a key. It gets the rights of the key, and at most these.
+    fn with_key(id: KeyId, role: KeyRole, most: Rights) -> Admitted {
+        Admitted { rights: rights_of(role).and(most), stamp: None, known: Some((id, role)) }
+    }
+
     /// The key that signed the request.
     #[cfg(feature = "dashboard")]
     pub(super) fn key(&self) -> Option<KeyId> {
@@ -210,7 +220,7 @@ impl Gate {
 
     /// Checks everything but the body, before any of the body is read.
     pub(super) fn check(&self, request: Head<'_>, stated: &Stated<'_>, prefix: &str) -> Result<Admitted, Unauthorized> {
-        let admitted = self.check_signature(request, stated, prefix)?;
+        let admitted = self.check_caller(request, stated, prefix)?;
         if let Some(stamp) = &admitted.stamp {
             let sessions = self.sessions.lock();
             let checked = sessions.check(stamp.session, stamp.number, stamp.time, self.began.elapsed());
@@ -221,34 +231,30 @@ impl Gate {
     }
 
     /// Checks who makes a request, and not whether it is a repeated one.
-    fn check_signature(&self, request: Head<'_>, stated: &Stated<'_>, prefix: &str) -> Result<Admitted, Unauthorized> {
-        let from = request.peer_addr().map(|peer| peer.ip().to_canonical());
-        let most = self.most(request, stated);
+    fn check_caller(&self, request: Head<'_>, stated: &Stated<'_>, prefix: &str) -> Result<Admitted, Unauthorized> {
         let claimed = stated.rights.first.map_or(Rights::ALL, |rights| {
             // rights that cannot be read count as none
             rights.to_str().ok().and_then(|rights| rights.parse().ok()).unwrap_or(Rights::READ)
         });
-        let admitted = |role: Rights, key: Option<&Key>| Admitted {
-            rights: role.and(most).and(claimed),
-            stamp: None,
-            known: key.map(|key| (key.id(), key.role())),
-        };
-        self.check_certificate(request.identity())?;
-        let Some(keys) = &self.entry.keys else { return Ok(admitted(Rights::ALL, None)) };
+        let most = self.check_connection(request, stated)?.and(claimed);
+        let Some(keys) = self.keys() else { return Ok(Admitted::without_key(most)) };
         if let Some(tunnel) = request.connection().and_then(Connection::tunnel) {
             let (id, role) = tunnel.key;
-            let key = keys.find(id).filter(|key| key.role() == role).ok_or_else(|| self.refuse_key(id))?;
-            return Ok(admitted(rights_of(role), Some(&key)));
+            return if keys.accepts(id, role) {
+                Ok(Admitted::with_key(id, role, most))
+            } else {
+                Err(self.refuse_key(id))
+            };
         }
-        let unsigned = |why| Unauthorized { bearer: Some(bearer(None)), ..self.refuse(why) };
+        let offering_bearer = |refused| Unauthorized { bearer: Some(bearer(None)), ..refused };
         let Some(header) = stated.authorization.first else {
             #[cfg(feature = "dashboard")]
             if let Some(session) = self.dashboard.as_ref().and_then(|dashboard| dashboard.session(request))
                 && let Some(key) = keys.find(session.key)
             {
-                return Ok(admitted(session.rights.and(rights_of(key.role())), Some(&key)));
+                return Ok(Admitted::with_key(key.id(), key.role(), most.and(session.rights)));
             }
-            return if self.admits_unsigned(from) { Ok(admitted(Rights::ALL, None)) } else { Err(unsigned(UNSIGNED)) };
+            return self.check_unsigned(request, most).map_err(offering_bearer);
         };
         if let Some((scheme, secret)) = header.to_str().ok().and_then(|header| header.split_once(' '))
             && scheme.eq_ignore_ascii_case("bearer")
@@ -256,10 +262,24 @@ impl Gate {
             let key = self.check_bearer(request, prefix, keys, secret);
             let key = key.map_err(|refused| Unauthorized { bearer: Some(bearer(Some("invalid_token"))), ..refused })?;
             // a node never sends its secret
-            return Ok(admitted(rights_of(key.role()).and(Rights::TOOL), Some(&key)));
+            return Ok(Admitted::with_key(key.id(), key.role(), most.and(Rights::TOOL)));
         }
-        let stamp = header.as_bytes().strip_prefix(SCHEME.as_bytes()).and_then(Stamp::parse);
-        let Some(stamp) = stamp else { return Err(unsigned("the header Authorization is not a signature")) };
+        let Some(stamp) = header.as_bytes().strip_prefix(SCHEME.as_bytes()).and_then(Stamp::parse) else {
+            return Err(offering_bearer(self.refuse("the header Authorization is not a signature")));
+        };
+        let key = self.check_signature(request, stated, prefix, keys, &stamp)?;
+        Ok(Admitted { stamp: Some(Box::new(stamp)), ..Admitted::with_key(key.id(), key.role(), most) })
+    }
+
+    /// Returns the key that has signed a request for this node.
+    fn check_signature(
+        &self,
+        request: Head<'_>,
+        stated: &Stated<'_>,
+        prefix: &str,
+        keys: &Keys,
+        stamp: &Stamp,
+    ) -> Result<Key, Unauthorized> {
         let key = keys.find(stamp.key).ok_or_else(|| self.refuse_key(stamp.key))?;
         let path = request.uri().path_and_query().map_or("", |path| path.as_str());
         let host = stated.host.bytes();
@@ -277,7 +297,7 @@ impl Gate {
         if !self.is_addressee(request, host) {
             return Err(self.refuse(format!("the request was signed for another node; call this one at {}", self.me)));
         }
-        Ok(Admitted { stamp: Some(Box::new(stamp)), ..admitted(rights_of(key.role()), Some(&key)) })
+        Ok(key)
     }
 
     /// Checks who opens a WebSocket of this subprotocol. Also returns the handshake, if the caller has begun one.
@@ -288,13 +308,11 @@ impl Gate {
         protocol: &str,
         hosts: &Hosts,
     ) -> Result<(Admitted, Option<Responder>), Unauthorized> {
-        self.check_certificate(request.identity())?;
-        let most = self.most(request, stated);
-        let from = request.peer_addr().map(|peer| peer.ip().to_canonical());
-        let (keys, header) = match (&self.entry.keys, request.headers().get(&HANDSHAKE)) {
+        let most = self.check_connection(request, stated)?;
+        let (keys, header) = match (self.keys(), request.headers().get(&HANDSHAKE)) {
             (Some(keys), Some(header)) => (keys, header),
-            (Some(_), None) if !self.admits_unsigned(from) => return Err(self.refuse(UNSIGNED)),
-            (_, None) => return Ok((Admitted { rights: most, stamp: None, known: None }, None)),
+            (Some(_), None) => return Ok((self.check_unsigned(request, most)?, None)),
+            (None, None) => return Ok((Admitted::without_key(most), None)),
             (None, Some(_)) => {
                 let why = "this node has no secret, and its caller has one; both need the same --secret-file, or none";
                 return Err(Unauthorized::new(self.refuse(why).error.with_code(ErrorCode::NoSecret)));
@@ -313,8 +331,7 @@ impl Gate {
                 self.me
             )));
         }
-        let known = Some((key.id(), key.role()));
-        Ok((Admitted { rights: rights_of(key.role()).and(most), stamp: None, known }, Some(responder)))
+        Ok((Admitted::with_key(key.id(), key.role(), most), Some(responder)))
     }
 
     /// Refuses a certificate that has expired or lost its authority since its connection was opened.
@@ -392,14 +409,19 @@ impl Gate {
         if self.keys()?.accepts(id, role) { None } else { Some(id) }
     }
 
-    /// The most rights that the sender of a request can have, by its place and its certificate.
-    fn most(&self, request: Head<'_>, stated: &Stated<'_>) -> Rights {
+    /// Returns the most rights that the sender of a request can have, by its place and its certificate.
+    fn check_connection(&self, request: Head<'_>, stated: &Stated<'_>) -> Result<Rights, Unauthorized> {
+        self.check_certificate(request.identity())?;
         let most = if request.is_local(stated) { Rights::ALL } else { self.entry.remote };
-        request.identity().map_or(most, |identity| most.and(identity.rights()))
+        Ok(request.identity().map_or(most, |identity| most.and(identity.rights())))
     }
 
-    fn admits_unsigned(&self, from: Option<IpAddr>) -> bool {
-        from.is_some_and(|from| self.entry.admitted.contains(&from))
+    /// Admits a caller that proves no key, if it has an address of `--admit`.
+    fn check_unsigned(&self, request: Head<'_>, most: Rights) -> Result<Admitted, Unauthorized> {
+        match request.peer_addr() {
+            Some(peer) if self.entry.admitted.contains(&peer.ip().to_canonical()) => Ok(Admitted::without_key(most)),
+            _ => Err(self.refuse(UNSIGNED)),
+        }
     }
 
     /// Admits a request whose body has arrived, once.
