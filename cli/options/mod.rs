@@ -3,6 +3,7 @@
 pub(crate) mod access;
 pub(crate) mod addresses;
 pub(crate) mod args;
+mod config_file;
 pub(crate) mod derived;
 pub(crate) mod files;
 pub(crate) mod interfaces;
@@ -15,3 +16,4 @@ pub(crate) mod tls;
 pub(crate) mod tuning;
 pub(crate) mod typed;
 pub(crate) mod values;
+mod variables;
