@@ -13,6 +13,9 @@ use support::{
     work::{self, Protection, Row, chinwag},
 };
 
+/// How often the sides take turns in a row of two processes. Its runs are short, and they differ most.
+const TURNS_OF_A_PAIR: usize = 9;
+
 /// Which rows to measure.
 #[derive(Default)]
 struct Only(Option<String>);
@@ -58,21 +61,67 @@ fn rows_with(part: &str) -> Vec<Row> {
     work::ROWS.into_iter().filter(|row| row.to_string().contains(part)).collect()
 }
 
-/// Measures each row without protection, and gives the figures with it as multiples of that one.
+/// One run of a row.
+struct Run {
+    figure: f64,
+    /// The processor time of all its processes, in ticks of the system's clock.
+    ticks: Option<f64>,
+}
+
+impl Run {
+    async fn measure(row: Row, protection: Protection, quick: bool) -> Run {
+        let before = used_ticks();
+        let (figure, _) = chinwag::measure(row, protection, quick).await;
+        eprintln!("{protection:?}: {row}: {figure:.*}", row.decimals());
+        Run { figure, ticks: used_ticks().zip(before).map(|(after, before)| after - before) }
+    }
+
+    /// Returns the processor time for each message as a multiple of that in another run, if both have sent for the same time.
+    fn cost_by(&self, other: &Run) -> Option<f64> {
+        Some((self.ticks? / self.figure) / (other.ticks? / other.figure))
+    }
+}
+
+/// Returns the processor time of this process and of its children that have ended (`proc_pid_stat(5)`).
+fn used_ticks() -> Option<f64> {
+    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
+    let (_, after_name) = stat.rsplit_once(") ")?;
+    after_name.split(' ').skip(11).take(4).map(|ticks| ticks.parse::<f64>().ok()).sum()
+}
+
+/// Measures each row with and without protection in turns. Each run is compared with the one without protection in its own turn, because
+/// the speed of a machine drifts by more than protection costs.
 async fn protected(report: &mut Report, measured: &[Row], quick: bool) {
+    const SIDES: [Protection; 3] = [Protection::None, Protection::Secret, Protection::Tls];
     let mut rows = Vec::new();
     for &row in measured {
-        let mut sides = [Protection::None, Protection::Secret, Protection::Tls].map(|side| (side, Vec::new()));
-        for _ in 0..work::turns(quick) {
-            for (protection, figures) in &mut sides {
-                eprintln!("{protection:?}: {row}");
-                figures.push(chinwag::measure(row, *protection, quick).await.0);
+        let is_pair = matches!(row, Row::Requests(..) | Row::Tell);
+        let turns = if is_pair && !quick { TURNS_OF_A_PAIR } else { work::turns(quick) };
+        let mut sides = SIDES.map(|side| (side, Vec::new()));
+        for turn in 0..turns {
+            // each side is the first equally often
+            for place in 0..SIDES.len() {
+                let (protection, runs) = &mut sides[(turn + place) % SIDES.len()];
+                runs.push(Run::measure(row, *protection, quick).await);
             }
         }
-        let [plain, secret, tls] = sides.map(|(_, figures)| support::median(&figures));
-        rows.push(vec![words(row.to_string()), figure(secret / plain, 2), figure(tls / plain, 2)]);
+        let [(_, plain), with_protection @ ..] = sides;
+        for (protection, runs) in with_protection {
+            let ratios = Vec::from_iter(runs.iter().zip(&plain).map(|(run, plain)| run.figure / plain.figure));
+            let costs: Option<Vec<f64>> = runs.iter().zip(&plain).map(|(run, plain)| run.cost_by(plain)).collect();
+            let mut cells =
+                vec![words(row.to_string()), words(if protection == Protection::Tls { "TLS" } else { "a secret" })];
+            cells.extend([0.5, 0.0, 1.0].map(|share| figure(support::quantile(&ratios, share), 2)));
+            cells.push(match costs {
+                Some(costs) if is_pair => figure(support::median(&costs), 2),
+                _ => support::none(),
+            });
+            rows.push(cells);
+        }
     }
-    report.table("protected", &["work, by the figure without protection", "with a secret", "with TLS"], &rows);
+    let heads =
+        ["work, by the figure without protection", "with", "median", "lowest", "highest", "processor time for each"];
+    report.table("protected", &heads, &rows);
 }
 
 /// Gossips to 20 processes at the highest rate.
