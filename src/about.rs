@@ -21,3 +21,10 @@ pub(crate) fn about() -> Object {
     }
     about
 }
+
+/// The same for a node that admits every user of its machine, because its system cannot tell them apart.
+pub(crate) fn about_with_unknown_users() -> Object {
+    let mut about = about();
+    about.insert("usersUnknown", true);
+    about
+}

@@ -17,12 +17,12 @@ use chinwag_protocol::{group::Group, identity::NodeAddr, wire::Limits};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::{
-    about::about,
+    about::{about, about_with_unknown_users},
     clock::{microseconds, milliseconds},
     engine,
     faults::{Faults, FaultyTransport},
     heap::heap,
-    http::{HttpTransport, state::ServerState},
+    http::{HttpTransport, state::ServerState, users::Users},
     keys::Keys,
     launcher::Children,
     store::StoreLoad,
@@ -104,7 +104,7 @@ impl Plan {
         environment.time_of_day = Some(Arc::new(microseconds));
         environment.boot_clock = crate::clock::BOOT_CLOCK;
         environment.heap = heap;
-        environment.about = about;
+        environment.about = if users == Users::Unknown { about_with_unknown_users } else { about };
         let stored = move || self.store.as_ref().map(|load| load.borrow().clone()).unwrap_or_default();
         let certificate =
             move || Vec::from_iter(certified.as_ref().and_then(Tls::validity).map(|fill| (CERTIFICATE, fill)));

@@ -138,8 +138,13 @@ pub(crate) fn checked_address(config: &mut Config, entry: &mut Entry) -> Result<
     config.settings.membership.detection.check().map_err(ConfigError::from)?;
     let address = config.bind_address()?;
     if !config.is_open() {
-        let users = if config.all_users { Ok(Users::All) } else { Users::of_this_process(address.ip()) };
-        entry.owner = Some(Owner::of(users.map_err(|why| not_bound(address, why))?, &config.allowed_hosts));
+        let not_checked = |why: io::Error| match why.kind() {
+            io::ErrorKind::AddrNotAvailable => StartError::NotOurs(address.ip()),
+            _ => StartError::Bind(address, why),
+        };
+        let users =
+            if config.all_users { Users::All } else { Users::of_this_process(address.ip()).map_err(not_checked)? };
+        entry.owner = Some(Owner::of(users, &config.allowed_hosts));
     }
     if !address.ip().is_loopback() {
         config.settings.rumors = entry.remote;
@@ -177,15 +182,19 @@ pub(crate) fn say_open(config: &Config, entry: &Entry) {
         return;
     }
     let said = match entry.users() {
+        Users::Unknown if config.allowed_hosts.is_empty() => {
+            return log::warn!(
+                target: "chinwag::access",
+                "this system does not say who calls, so every user of this machine can call this node; --secret-file closes it, and \
+                 --all-users accepts that"
+            );
+        }
         _ if config.insecure => "everybody who reaches this node can call it; --secret-file closes it",
         _ if !config.allowed_hosts.is_empty() => {
             "with --allow-host, every user of this machine and every caller of a proxy can call this node; --secret-file closes it"
         }
         Users::Owner(_) => "only this user and root can call this node; --all-users or --secret-file admits others",
-        Users::All if config.all_users => "every user of this machine can call this node; --secret-file closes it",
-        Users::All => {
-            "this system does not say who calls, so every user of this machine can call this node; --secret-file closes it"
-        }
+        Users::All | Users::Unknown => "every user of this machine can call this node; --secret-file closes it",
     };
     log::info!(target: "chinwag::access", "{said}");
 }

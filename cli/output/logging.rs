@@ -24,7 +24,7 @@ use crate::{
 pub(crate) const NODE: &str = "warn,chinwag=info";
 
 /// The default filter of prompts and scripts, whose users know that they have started a node.
-pub(crate) const QUIET: &str = "warn,chinwag=info,chinwag::access=off";
+pub(crate) const QUIET: &str = "warn,chinwag=info,chinwag::access=warn";
 
 /// The default filter of simulations, without the many changes of membership and the handlers that fail on purpose.
 pub(crate) const SIMULATION: &str = "warn,chinwag::members=off,chinwag::messages=off";

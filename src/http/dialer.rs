@@ -93,7 +93,7 @@ impl Dialer {
 
     /// Checks that a connection has not reached another user of this machine.
     fn check_listener(&self, tcp: &TcpStream) -> io::Result<()> {
-        if self.keys.is_some() || self.users.get() == Some(Users::All) {
+        if self.keys.is_some() || self.users.get().is_some_and(|users| !users.are_limited()) {
             return Ok(());
         }
         let own = tcp.local_addr()?;
@@ -101,12 +101,8 @@ impl Dialer {
         if !is_on_this_machine(own, peer) {
             return Ok(());
         }
-        let users = match self.users.get() {
-            Some(users) => users,
-            None => Users::of_this_process(own.ip())?,
-        };
-        self.users.set(Some(users));
-        if users == Users::All {
+        let users = self.users(own.ip())?;
+        if !users.are_limited() {
             return Ok(());
         }
         match user_of_listener(peer)? {
@@ -122,6 +118,25 @@ impl Dialer {
                 "its listener has just closed, or is in another network namespace, so nothing was sent; --all-users calls it there",
             )),
         }
+    }
+
+    /// Returns the users whose listeners are called. A client asks the system at its first connection on this machine, and again if that
+    /// has failed.
+    fn users(&self, own: IpAddr) -> io::Result<Users> {
+        if let Some(users) = self.users.get() {
+            return Ok(users);
+        }
+        let users = Users::of_this_process(own)?;
+        if users == Users::Unknown {
+            // other systems never can, so each command would warn there
+            let level = if cfg!(target_os = "linux") { log::Level::Warn } else { log::Level::Debug };
+            log::log!(
+                target: "chinwag::access", level,
+                "this system does not say who listens, so a call can reach another user of this machine; --secret-file prevents that"
+            );
+        }
+        self.users.set(Some(users));
+        Ok(users)
     }
 }
 

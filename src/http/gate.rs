@@ -213,8 +213,10 @@ impl Gate {
     /// Checks that a request is the owner's, if the node admits no others.
     pub(super) fn check_owner(&self, request: Head<'_>, stated: &Stated<'_>) -> Result<(), CallError> {
         let Some(owner) = &self.entry.owner else { return Ok(()) };
-        owner.check(request, stated).inspect_err(|_| {
-            self.refused.fetch_add(1, Ordering::Relaxed);
+        owner.check(request, stated).inspect_err(|why| {
+            if why.kind == ErrorKind::Unauthorized {
+                self.refused.fetch_add(1, Ordering::Relaxed);
+            }
         })
     }
 

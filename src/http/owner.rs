@@ -4,6 +4,7 @@
 //! |---|---|
 //! | from a socket of the node's user, or of root | yes |
 //! | from a socket of another user, or one that is closed or not found | only with `--all-users` |
+//! | from any socket, where the system cannot tell its users apart | yes |
 //! | marked as forwarded by a proxy of any user | only for a host that `--allow-host` names |
 //!
 //! Anybody on the machine can mark a request. That gains nothing over calling the proxy, because a forwarded request has the rights of a
@@ -31,17 +32,24 @@ impl Owner {
     }
 
     /// Checks that a request is the owner's.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Unauthorized`] if it is not, and [`ErrorKind::Busy`] if the lookup fails, as it does without a free file descriptor.
     pub(super) fn check(&self, request: Head<'_>, stated: &Stated<'_>) -> Result<(), CallError> {
         if stated.is_forwarded {
             return self.check_forwarded(stated);
         }
-        if self.users == Users::All {
+        if !self.users.are_limited() {
             return Ok(());
         }
         let why = match request.user() {
             Ok(Some(user)) if self.users.include(user) => return Ok(()),
             Ok(Some(user)) => format!("the caller is the user {user}"),
             Ok(None) => "the caller has no open socket in the node's network namespace".to_owned(),
+            Err(why) if why.raw_os_error().is_some() => {
+                let message = format!("this node cannot look up the user of its caller at present: {why}");
+                return Err(CallError::new(ErrorKind::Busy, message));
+            }
             Err(why) => format!("the caller's user is unknown: {why}"),
         };
         let message = format!(

@@ -266,7 +266,9 @@ fn refuse_at_once(
         return Some(refuse(status, error, Form::Plain));
     }
     if let Err(error) = state.gate.check_owner(request, stated) {
-        return Some(refuse(StatusCode::FORBIDDEN, error, request.form()));
+        let status =
+            if error.kind == ErrorKind::Busy { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::FORBIDDEN };
+        return Some(refuse(status, error, request.form()));
     }
     if state.closed.load(Ordering::Acquire) {
         let error = CallError::stopping("the node is stopping");

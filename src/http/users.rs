@@ -8,8 +8,6 @@ use std::{
     net::{IpAddr, SocketAddr, TcpListener},
 };
 
-use socket2::{Domain, Socket, Type};
-
 use super::socket::find_socket;
 
 const ROOT: u32 = 0;
@@ -19,48 +17,48 @@ const ROOT: u32 = 0;
 pub(crate) enum Users {
     /// The user with this id, and root.
     Owner(u32),
-    /// All users, because the owner says so or the system cannot tell them apart.
+    /// All users, because the owner says so.
     All,
+    /// All users, because the system cannot tell them apart.
+    Unknown,
 }
 
 impl Users {
-    /// Returns the user of this process, if the system can tell whose sockets are whose. It is asked about a connection of this process to
-    /// itself, at this address of the machine.
+    /// Returns the user of this process, if the system can tell whose sockets are whose. It is asked about a listener that this function
+    /// opens at this address of the machine. A connection would not do: a firewall or its other end can close it before the lookup.
     ///
     /// # Errors
     /// If the process is out of files, ports or memory. Another user can cause that, so it must not admit everybody.
     pub(crate) fn of_this_process(ip: IpAddr) -> io::Result<Users> {
         if !cfg!(target_os = "linux") {
-            return Ok(Users::All);
+            return Ok(Users::Unknown);
         }
-        let listener = TcpListener::bind((ip.to_canonical(), 0))?;
-        let to = listener.local_addr()?;
-        let socket = Socket::new(Domain::for_address(to), Type::STREAM, None)?;
-        // the system knows the socket from its first packet on, so nothing waits for the network
-        socket.set_nonblocking(true)?;
-        #[cfg(target_os = "linux")]
-        if let Err(why) = socket.connect(&to.into())
-            && why.raw_os_error() != Some(libc::EINPROGRESS)
-        {
-            return Err(why);
+        let failed =
+            |why: io::Error| io::Error::new(why.kind(), format!("the check of this machine's users has failed: {why}"));
+        let listener = TcpListener::bind((ip.to_canonical(), 0)).map_err(failed)?;
+        match user_of_listener(listener.local_addr().map_err(failed)?) {
+            Ok(Some(user)) => Ok(Users::Owner(user)),
+            // the listener is open, so this is a kernel without `tcp_diag`
+            Ok(None) => Ok(Users::Unknown),
+            Err(why) if is_unavailable(&why) => Ok(Users::Unknown),
+            Err(why) => Err(failed(why)),
         }
-        let from = socket.local_addr()?.as_socket().ok_or(ErrorKind::AddrNotAvailable)?;
-        match user_of_caller(from, to) {
-            Ok(user) => Ok(user.map_or(Users::All, Users::Owner)),
-            Err(why) if is_unavailable(&why) => Ok(Users::All),
-            Err(why) => Err(why),
-        }
+    }
+
+    /// Whether the user of each socket has to be looked up.
+    pub(super) fn are_limited(self) -> bool {
+        matches!(self, Users::Owner(_))
     }
 
     pub(super) fn include(self, user: u32) -> bool {
         match self {
             Users::Owner(owner) => user == owner || user == ROOT,
-            Users::All => true,
+            Users::All | Users::Unknown => true,
         }
     }
 }
 
-/// Whether the system lacks the lookup, or a sandbox forbids it.
+/// Whether the system lacks the lookup, or a sandbox forbids it. None of these errors passes by itself.
 fn is_unavailable(why: &io::Error) -> bool {
     #[cfg(target_os = "linux")]
     if matches!(why.raw_os_error(), Some(libc::EAFNOSUPPORT | libc::EPROTONOSUPPORT)) {

@@ -36,6 +36,8 @@ mod restarts;
 mod rights;
 #[cfg(unix)]
 mod rooms;
+#[cfg(target_os = "linux")]
+mod sandbox;
 mod screens;
 mod settings;
 mod sharing;

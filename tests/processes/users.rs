@@ -15,14 +15,18 @@ use std::{
 
 use actix_web::{App, HttpServer};
 use chinwag::Node;
+use rlimit::{Resource, prlimit};
 
-use crate::support::{
-    folder::Folder,
-    free,
-    needs::{has, has_programs},
-    off_thread,
-    process::{OwnedChild, PROGRAM, Process, StreamReader, captured, text},
-    wait_for,
+use crate::{
+    sandbox::failing_lookup,
+    support::{
+        folder::Folder,
+        free,
+        needs::{has, has_programs},
+        off_thread,
+        process::{OwnedChild, PROGRAM, Process, StreamReader, captured, text},
+        wait_for,
+    },
 };
 
 const ROOT: u32 = 0;
@@ -183,6 +187,79 @@ fn commands_and_joining_nodes_send_nothing_to_the_listener_of_another_user() {
         connections += 1;
     }
     assert!(connections >= 4, "{connections}");
+}
+
+#[test]
+fn a_node_in_a_sandbox_without_the_lookup_admits_all_users_and_says_so() {
+    let Some(machine) = Machine::new() else { return };
+    for error in [libc::EPERM, libc::EAFNOSUPPORT, libc::EPROTONOSUPPORT] {
+        let mut command = machine.command(ADA, "--json --port 0 --log-level warn");
+        let mut node = Process::up(failing_lookup(&mut command, error).stderr(Stdio::piped()));
+        StreamReader::start(node.child.stderr.take().unwrap()).shows("every user of this machine can call this node");
+        assert_answered(&ask(BOB, &node.node, &[]));
+        assert_refused(&ask(ADA, &node.node, &["X-Forwarded-For: 192.0.2.7"]), "--allow-host");
+        let found = text(&machine.run(ADA, &format!("doctor --json --connect {}", node.node)).stdout);
+        assert!(found.contains("the system does not say who calls"), "{found}");
+    }
+    let checked = machine.node(ADA, "");
+    let found = text(&machine.run(ADA, &format!("doctor --json --connect {}", checked.node)).stdout);
+    assert!(found.contains("the clocks agree") && !found.contains("who calls"), "{found}");
+}
+
+#[test]
+fn commands_in_a_sandbox_without_the_lookup_say_so_once_unless_all_users_are_meant() {
+    let Some(machine) = Machine::new() else { return };
+    let node = machine.node(ADA, "");
+    for line in [format!("members --connect {}", node.node), "up 2 --once".to_owned()] {
+        for (option, warnings) in [("", 1), ("--all-users", 0)] {
+            let mut command = machine.command(ADA, &format!("{line} {option}"));
+            let ran = failing_lookup(&mut command, libc::EPERM).output().unwrap();
+            assert!(ran.status.success(), "{ran:?}");
+            assert_eq!(text(&ran.stderr).matches("this system does not say who").count(), warnings, "{ran:?}");
+        }
+    }
+}
+
+#[test]
+fn a_lookup_that_fails_for_a_moment_starts_no_node_and_lets_no_command_send() {
+    let Some(machine) = Machine::new() else { return };
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let call = format!("members --connect {}", listener.local_addr().unwrap());
+    for error in [libc::EMFILE, libc::ENFILE, libc::ENOMEM, libc::ENOBUFS, libc::EAGAIN, libc::ETIMEDOUT] {
+        for line in ["--port 0", &call] {
+            let ran = failing_lookup(&mut machine.command(ADA, line), error).output().unwrap();
+            let said = text(&ran.stderr);
+            assert!(!ran.status.success() && said.contains("the check of this machine's users has failed"), "{ran:?}");
+            assert!(said.contains(&format!("os error {error}")), "{said}");
+        }
+        assert_eq!(listener.accept().unwrap().0.read(&mut [0]).unwrap(), 0);
+    }
+}
+
+#[test]
+fn a_node_without_a_file_for_the_lookup_admits_nobody_until_it_has_one() {
+    let Some(machine) = Machine::new() else { return };
+    let node = machine.node(ROOT, "");
+    let process = node.child.id() as i32;
+    let (soft, hard) = Resource::NOFILE.get().unwrap();
+    for user in [ROOT, BOB] {
+        // the node may be opening or closing another file
+        wait_for(|| {
+            // the connection gets the last file
+            let last = (0..).find(|file| fs::read_link(format!("/proc/{process}/fd/{file}")).is_err()).unwrap();
+            prlimit(process, Resource::NOFILE, Some((last + 1, hard)), None).unwrap();
+            let response = curl(user, &format!("http://{}/metrics", node.node), &["-m", "1"]);
+            assert!(user == ROOT || !response.ends_with(" 200"), "{response}");
+            if response.contains("cannot look up the user") && response.ends_with(" 503") {
+                Ok(())
+            } else {
+                Err(response)
+            }
+        });
+    }
+    prlimit(process, Resource::NOFILE, Some((soft, hard)), None).unwrap();
+    assert_answered(&ask(ROOT, &node.node, &[]));
+    assert_refused(&ask(BOB, &node.node, &[]), "--all-users");
 }
 
 #[test]

@@ -130,7 +130,7 @@ async fn of_each(client: &Client, members: &[Member], key: &str) -> Vec<(String,
     answers
 }
 
-/// Compares versions, clocks and limits on files of all members.
+/// Compares versions, clocks and limits on files of all members, and names those that cannot tell their callers' users.
 async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> Result<(), Failure> {
     let alive = members.iter().filter(|member| member.status == "alive");
     let targets = alive.map(Member::target).collect();
@@ -170,6 +170,15 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
     }
     if findings.0.len() == before {
         findings.well("the clocks agree, and all members may open enough files");
+    }
+    let open = outcome.done.iter().filter(|(_, about)| about.get("usersUnknown") == Some(&Value::Boolean(true)));
+    let open = Vec::from_iter(open.map(|(target, _)| target.sids.join(", ")));
+    // this is no fault of the cluster, and outside Linux it holds for every node without a secret
+    if !open.is_empty() {
+        findings.well(format!(
+            "every user of the machine can call {}, because the system does not say who calls; --secret-file prevents that",
+            some_of(&open)
+        ));
     }
     for (target, why) in &outcome.failed {
         let sid = target.sids.join(", ");
