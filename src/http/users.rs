@@ -4,6 +4,7 @@
 //! that it has reached, before it sends anything. Root always passes, because it can read the memory of every process anyway.
 
 use std::{
+    fs,
     io::{self, ErrorKind},
     net::{IpAddr, SocketAddr, TcpListener},
 };
@@ -30,7 +31,7 @@ impl Users {
     /// # Errors
     /// If the process is out of files, ports or memory. Another user can cause that, so it must not admit everybody.
     pub(crate) fn of_this_process(ip: IpAddr) -> io::Result<Users> {
-        if !cfg!(target_os = "linux") {
+        if !cfg!(target_os = "linux") || is_without_user_ids() {
             return Ok(Users::Unknown);
         }
         let failed =
@@ -56,6 +57,11 @@ impl Users {
             Users::All | Users::Unknown => true,
         }
     }
+}
+
+/// Whether this process is in a user namespace that maps no id. All sockets have the same user there.
+fn is_without_user_ids() -> bool {
+    fs::read("/proc/self/uid_map").is_ok_and(|map| map.is_empty())
 }
 
 /// Whether the system lacks the lookup, or a sandbox forbids it. None of these errors passes by itself.
@@ -86,7 +92,7 @@ mod tests {
 
     #[test]
     fn both_ends_of_a_connection_have_a_user_until_they_close() {
-        let own = std::fs::metadata("/proc/self").unwrap().uid();
+        let own = fs::metadata("/proc/self").unwrap().uid();
         for (bound, dialled) in [("127.0.0.1:0", "127.0.0.1"), ("[::]:0", "127.0.0.1"), ("[::1]:0", "::1")] {
             // a machine may lack IPv6
             let Ok(listener) = TcpListener::bind(bound) else { continue };

@@ -24,7 +24,7 @@ use crate::{
         free,
         needs::{has, has_programs},
         off_thread,
-        process::{OwnedChild, PROGRAM, Process, StreamReader, captured, text},
+        process::{OwnedChild, PROGRAM, Process, StreamReader, captured, text, unshare},
         wait_for,
     },
 };
@@ -260,6 +260,43 @@ fn a_node_without_a_file_for_the_lookup_admits_nobody_until_it_has_one() {
     prlimit(process, Resource::NOFILE, Some((soft, hard)), None).unwrap();
     assert_answered(&ask(ROOT, &node.node, &[]));
     assert_refused(&ask(BOB, &node.node, &[]), "--all-users");
+}
+
+/// Returns the log of a node once it has said who can call it. `starter` runs its arguments in a network of their own.
+fn access_of_node(mut starter: Command) -> String {
+    starter.args([PROGRAM, "--json", "--port", "8080"]).stdin(Stdio::null()).stderr(Stdio::piped());
+    let mut node = Process::up(&mut starter);
+    let log = StreamReader::start(node.child.stderr.take().unwrap());
+    log.shows("can call this node");
+    log.text()
+}
+
+#[test]
+fn a_firewall_that_resets_connections_to_other_ports_does_not_open_a_node() {
+    if !has_programs(&["ip", "nft"]) {
+        return;
+    }
+    let Some(mut starter) = unshare(&["--net"]) else { return };
+    let rules = "add table inet wall; add chain inet wall input { type filter hook input priority 0; }; \
+                 add rule inet wall input tcp dport != 8080 reject with tcp reset";
+    starter.args(["sh", "-ec", &format!("ip link set lo up; nft '{rules}'; exec \"$0\" \"$@\"")]);
+    let said = access_of_node(starter);
+    assert!(said.contains("only this user and root"), "{said}");
+}
+
+#[test]
+fn a_node_in_a_user_namespace_without_ids_says_that_it_admits_all_users() {
+    if !has_programs(&["ip"]) {
+        return;
+    }
+    let makes_one = Command::new("unshare").args(["--user", "true"]).status().is_ok_and(|status| status.success());
+    if !has("namespaces (`unshare --user`)", makes_one) {
+        return;
+    }
+    let Some(mut starter) = unshare(&["--net"]) else { return };
+    starter.args(["sh", "-ec", "ip link set lo up; exec unshare --user \"$0\" \"$@\""]);
+    let said = access_of_node(starter);
+    assert!(said.contains("this system does not say who calls"), "{said}");
 }
 
 #[test]
