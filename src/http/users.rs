@@ -4,11 +4,10 @@
 //! that it has reached, before it sends anything. Root always passes, because it can read the memory of every process anyway.
 
 use std::{
+    fs,
     io::{self, ErrorKind},
     net::{IpAddr, SocketAddr, TcpListener},
 };
-
-use socket2::{Domain, Socket, Type};
 
 use super::socket::find_socket;
 
@@ -19,48 +18,53 @@ const ROOT: u32 = 0;
 pub(crate) enum Users {
     /// The user with this id, and root.
     Owner(u32),
-    /// All users, because the owner says so or the system cannot tell them apart.
+    /// All users, because the owner says so.
     All,
+    /// All users, because the system cannot tell them apart.
+    Unknown,
 }
 
 impl Users {
-    /// Returns the user of this process, if the system can tell whose sockets are whose. It is asked about a connection of this process to
-    /// itself, at this address of the machine.
+    /// Returns the user of this process, if the system can tell whose sockets are whose. It is asked about a listener that this function
+    /// opens at this address of the machine. A connection would not do: a firewall or its other end can close it before the lookup.
     ///
     /// # Errors
     /// If the process is out of files, ports or memory. Another user can cause that, so it must not admit everybody.
     pub(crate) fn of_this_process(ip: IpAddr) -> io::Result<Users> {
-        if !cfg!(target_os = "linux") {
-            return Ok(Users::All);
+        if !cfg!(target_os = "linux") || is_without_user_ids() {
+            return Ok(Users::Unknown);
         }
-        let listener = TcpListener::bind((ip.to_canonical(), 0))?;
-        let to = listener.local_addr()?;
-        let socket = Socket::new(Domain::for_address(to), Type::STREAM, None)?;
-        // the system knows the socket from its first packet on, so nothing waits for the network
-        socket.set_nonblocking(true)?;
-        #[cfg(target_os = "linux")]
-        if let Err(why) = socket.connect(&to.into())
-            && why.raw_os_error() != Some(libc::EINPROGRESS)
-        {
-            return Err(why);
+        let failed =
+            |why: io::Error| io::Error::new(why.kind(), format!("the check of this machine's users has failed: {why}"));
+        let listener = TcpListener::bind((ip.to_canonical(), 0)).map_err(failed)?;
+        match user_of_listener(listener.local_addr().map_err(failed)?) {
+            Ok(Some(user)) => Ok(Users::Owner(user)),
+            // the listener is open, so this is a kernel without `tcp_diag`
+            Ok(None) => Ok(Users::Unknown),
+            Err(why) if is_unavailable(&why) => Ok(Users::Unknown),
+            Err(why) => Err(failed(why)),
         }
-        let from = socket.local_addr()?.as_socket().ok_or(ErrorKind::AddrNotAvailable)?;
-        match user_of_caller(from, to) {
-            Ok(user) => Ok(user.map_or(Users::All, Users::Owner)),
-            Err(why) if is_unavailable(&why) => Ok(Users::All),
-            Err(why) => Err(why),
-        }
+    }
+
+    /// Whether the user of each socket has to be looked up.
+    pub(super) fn are_limited(self) -> bool {
+        matches!(self, Users::Owner(_))
     }
 
     pub(super) fn include(self, user: u32) -> bool {
         match self {
             Users::Owner(owner) => user == owner || user == ROOT,
-            Users::All => true,
+            Users::All | Users::Unknown => true,
         }
     }
 }
 
-/// Whether the system lacks the lookup, or a sandbox forbids it.
+/// Whether this process is in a user namespace that maps no id. All sockets have the same user there.
+fn is_without_user_ids() -> bool {
+    fs::read("/proc/self/uid_map").is_ok_and(|map| map.is_empty())
+}
+
+/// Whether the system lacks the lookup, or a sandbox forbids it. None of these errors passes by itself.
 fn is_unavailable(why: &io::Error) -> bool {
     #[cfg(target_os = "linux")]
     if matches!(why.raw_os_error(), Some(libc::EAFNOSUPPORT | libc::EPROTONOSUPPORT)) {
@@ -88,7 +92,7 @@ mod tests {
 
     #[test]
     fn both_ends_of_a_connection_have_a_user_until_they_close() {
-        let own = std::fs::metadata("/proc/self").unwrap().uid();
+        let own = fs::metadata("/proc/self").unwrap().uid();
         for (bound, dialled) in [("127.0.0.1:0", "127.0.0.1"), ("[::]:0", "127.0.0.1"), ("[::1]:0", "::1")] {
             // a machine may lack IPv6
             let Ok(listener) = TcpListener::bind(bound) else { continue };
