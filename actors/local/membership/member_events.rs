@@ -22,6 +22,7 @@ impl Membership {
             }
             MemberEvent::Rejoined { peer, incarnation } => {
                 let Some(named) = named(peer, incarnation) else { return };
+                self.state.paths.note_restart(peer);
                 self.admit(membership, &peer, Event::Rejoined(named));
             }
             MemberEvent::Unreachable { peer } => {

@@ -25,7 +25,7 @@ impl Driver {
     fn hand(&mut self, node: &mut GossipNode, request: Request<u32, &'static str>, arc: &Handover) -> (bool, Outputs) {
         let mut out = Vec::new();
         let (_, has_taken) = node.take_over(&mut self.context(), Some(0), (request, arc.clone()), &mut out);
-        (has_taken, out)
+        (has_taken, self.deliver(node, out))
     }
 
     fn receipt(&mut self, node: &mut GossipNode, ((token, ..), _): &Handed) {

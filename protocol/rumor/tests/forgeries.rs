@@ -52,9 +52,12 @@ impl OriginAndVictim {
         while let Some((of, out)) = queue.pop_front() {
             for output in out {
                 match output {
-                    Output::Perform { message, .. } if of == VICTIM => self.performed.push(message),
+                    Output::Perform { id, message } if of == VICTIM => {
+                        self.nodes[1].ledger_mut().begin(&id, 0);
+                        self.performed.push(message);
+                    }
                     Output::Send { token, to, request } => {
-                        self.pulls += usize::from(matches!(request, Request::Pull(_)));
+                        self.pulls += usize::from(of == VICTIM && matches!(request, Request::Pull(_)));
                         let mut input = Input::Failure { token };
                         if let Some(peer) = self.nodes.get_mut(to as usize).filter(|_| !self.is_divided) {
                             let (answer, out) = self.driver.ask(peer, of, request);
@@ -169,9 +172,6 @@ fn a_restarted_node_that_is_sent_a_forgery_does_not_perform_the_real_rumor_again
     pair.heal();
     pair.start();
     let mut stored = StoredGossip::default();
-    for sequence in [1, 2] {
-        pair.nodes[1].ledger_mut().begin(&pair.stream.rumor(sequence), 0);
-    }
     store(&mut pair.nodes[1], &mut stored);
     pair.nodes[1] = process(VICTIM, &stored);
     pair.lie(pair.forgery(1));
