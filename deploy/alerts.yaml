@@ -59,7 +59,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has missed rumors"
-          description: "It was slow or cut off for longer than its members retain them. Its log names their groups and origins."
+          description: "It was slow, down or cut off for longer than its members retain them, or it has crashed while they ran. Its log names their groups, origins and services."
       - alert: ChinwagRumorsLost
         # `missing` is left out, because members need not have the same methods
         expr: |

@@ -87,6 +87,7 @@ pub enum Event {
     },
     /// This node has missed rumors, and goes on with the later ones. No member retains them any more, or their service stayed down, or a
     /// crash of this node has interrupted them. In the last case, they may have run.
+    #[non_exhaustive]
     Gap {
         /// The group.
         gid: Gid,

@@ -437,15 +437,16 @@ impl GroupStatus<'_> {
 ///
 /// # Which rumors a node runs
 ///
-/// A rumor is a message that spreads by gossip. A node runs the rumors of its *stay* in a group, and no others. The stay begins when the
-/// node's view lists it, and ends when the node hears of its shared removal, or of the group's deletion. It outlasts failures, private
-/// removals, and restarts from a data directory.
+/// A rumor is a message that spreads by gossip. A node runs the rumors of its *stay* in a group, and no others. The stay begins with
+/// the edit that lists the node, and at the earliest when the node starts. It ends when the node hears of its shared removal, or of the
+/// group's deletion. It outlasts failures, private removals, and restarts from a data directory.
 ///
 /// - A node that is removed while it is down, and is back in the group when it starts, may or may not hear of that removal. If it does, it
 ///   is a newcomer, and is owed no rumor from its absence. Otherwise its stay has lasted, and it runs them all.
 /// - Views can differ, so a member that sends a rumor to a node also begins its stay, if that node knows the group and was not removed. A
 ///   node that merely holds a view, as a seed node does, runs nothing.
-/// - Once a node has run a rumor of its stay, it is owed all later ones of that origin.
+/// - Nodes that have each put the group locally enter it with these puts. Before its first rumor there, a node reads the clocks of the
+///   listed nodes that answer, so the rumor counts as later than their puts.
 /// - A process that is still joining can answer a rumor with `Busy`. Do not resend the rumor: the process fetches the ones that it must
 ///   run.
 /// - A node that sends a rumor to a group without being a member does not run it.
@@ -478,9 +479,8 @@ impl GroupGossip<'_> {
     /// Spreads a message as [`send`](GroupGossip::send) does, and nodes that enter the group later also call their `remote`, for as long
     /// as members hold the message. They hold it for ten minutes, unless the group is configured otherwise.
     ///
-    /// A newcomer runs these rumors before the origin's newer ones, and reports no gap for the rumors without `replay` between them. When a
-    /// node's stay in the group ends, it runs the rumors that wait for their turn, and reports a gap for those that follow a missing rumor
-    /// with `replay`. A later stay thus gets that rumor in order.
+    /// A newcomer fetches these rumors, and runs them before the origin's newer ones for the same service. If it cannot get one within
+    /// seconds, it goes on without a gap, and never runs that rumor. Nor does a later stay run what an earlier one has passed.
     ///
     /// # Errors
     /// [`ErrorKind::UnknownGroup`].
@@ -502,10 +502,9 @@ impl GroupGossip<'_> {
         self.0.each("gossip", "send", vec![message, remote.to_value(), options]).await
     }
 
-    /// Waits until this node has entered the group, for at most a second. From then on the node performs every message that is
-    /// sent to the group. `groups.put` and joining wait for this themselves, so this method is for a node that was
-    /// [started](crate::environment::Environment::groups) with the group. A node with a data directory also waits until it has stored
-    /// the entry.
+    /// Waits until a node with a data directory has stored its entry into the group. From then on, the node's stay outlasts a crash.
+    /// `groups.put` and joining wait for this themselves, so this method is for a node that was
+    /// [started](crate::environment::Environment::groups) with the group.
     ///
     /// # Errors
     /// [`ErrorKind::UnknownGroup`], [`ErrorKind::Stopping`].

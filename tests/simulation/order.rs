@@ -245,7 +245,7 @@ fn a_member_without_progress_is_left_behind_and_learns_how_many_rumors_it_has_mi
         assert_eq!(failures(&net.node(2), "rumor", "gap").await, missed);
         let mut reported = 0;
         while reported < missed {
-            if let Event::Gap { gid, origin, service, missed } = events.next().await.unwrap() {
+            if let Event::Gap { gid, origin, service, missed, .. } = events.next().await.unwrap() {
                 assert_eq!((gid.as_str(), origin, &*service), (net.group(), net.addr(0).nid(), "sink"));
                 reported += missed;
             }
