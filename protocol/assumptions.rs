@@ -60,9 +60,6 @@ impl Overflows {
 /// The entry of a node's load that counts the steps of its clock.
 pub const CLOCK_STEPS: &str = "clockSteps";
 
-/// The entry of a node's load that says by how many milliseconds its time of day differs from that of most peers.
-pub const CLOCK_ERROR: &str = "clockError";
-
 /// Counts how often the time of day has jumped against the time since the node's start.
 #[derive(Clone, Copy, Debug)]
 pub struct ClockSteps {

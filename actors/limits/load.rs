@@ -45,7 +45,7 @@
 
 use std::collections::BTreeMap;
 
-use chinwag_protocol::assumptions::{CLOCK_ERROR, CLOCK_STEPS};
+use chinwag_protocol::assumptions::CLOCK_STEPS;
 use serde::{Deserialize, Serialize};
 
 /// How much a node holds of something, and how much it may hold.
@@ -122,7 +122,7 @@ pub fn is_limit(name: &str) -> bool {
 
 /// Returns whether the load entry `name`, which must not belong to a part, is a limit.
 pub(crate) fn is_limit_of_node(name: &str) -> bool {
-    let is_count = name.starts_with("overflows.") || ["unauthorizedRequests", CLOCK_ERROR, CLOCK_STEPS].contains(&name);
+    let is_count = name.starts_with("overflows.") || ["unauthorizedRequests", CLOCK_STEPS].contains(&name);
     !CACHES.contains(&name) && !is_count && !name.starts_with("data.") && name != CERTIFICATE
 }
 

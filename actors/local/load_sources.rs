@@ -7,7 +7,7 @@ use std::{
 };
 
 use chinwag_protocol::{
-    assumptions::{CLOCK_ERROR, CLOCK_STEPS, Record},
+    assumptions::{CLOCK_STEPS, Record},
     group::{MAX_TOTAL_MEMBERS, MAX_TOTAL_OPTION_BYTES},
     value::{Object, Value},
 };
@@ -128,10 +128,6 @@ impl LoadSources {
         let steps = self.state.count_clock_steps();
         if steps > 0 {
             put(CLOCK_STEPS, Fill { held: steps, most: steps });
-        }
-        let error = self.state.hybrid_clock.correction().as_millis() as u64;
-        if error > 0 {
-            put(CLOCK_ERROR, Fill { held: error, most: error });
         }
     }
 

@@ -82,9 +82,4 @@ impl NodeClock {
         }
         self.hybrid.borrow().birth()
     }
-
-    /// Returns how far the node's time of day is from that of most peers.
-    pub(crate) fn correction(&self) -> Duration {
-        self.hybrid.borrow().correction(self.local())
-    }
 }

@@ -227,11 +227,6 @@ impl HybridClock {
         self.birth
     }
 
-    /// Returns how far the node's time of day is from the median of its peers', as far as the clock corrects that.
-    pub fn correction(&self, now: LocalTime) -> Duration {
-        Duration::from_micros(self.corrected(now).abs_diff(now.of_day))
-    }
-
     /// Notes what the first peer shows of a birth that only this node's clock has stamped. The birth itself does not move, because that
     /// peer's clock may be the wrong one.
     fn doubt_lone_birth(&mut self, now: LocalTime, reading: ClockReading) {

@@ -31,7 +31,6 @@ fn a_newcomer_with_a_wrong_clock_is_born_at_the_time_of_its_seed() {
         assert_eq!(clock.birth().unwrap().of_state, HybridTime(START));
         clock.hear_answer(after(start, 0), 2, Duration::ZERO, shown(START));
         assert_eq!(clock.read(after(start, 9)), HybridTime(START + 9 * SECOND));
-        assert_eq!(clock.correction(after(start, 9)), Duration::from_micros(start.abs_diff(START)));
     }
 }
 

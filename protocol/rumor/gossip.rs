@@ -286,11 +286,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Request::Pull(ids) => self.supply(turn, from, &ids),
             Request::Compare { hash, .. } if hash == self.hash(turn.now) => Answer::Same,
             Request::Compare { after, buckets, .. } => {
-                let heads = self.ledger.heads_unlike(&buckets, self.config.page.max(1));
-                Answer::Differs(Page {
-                    heads,
-                    ..self.store.page(after, self.config.page, self.arriving_since(turn.now))
-                })
+                let since = self.arriving_since(turn.now);
+                let mut heads = self.ledger.heads_unlike(&buckets, self.config.page.max(1));
+                heads.retain(|head| !self.store.is_arriving(&head.stream.rumor(head.position.sequence), since));
+                Answer::Differs(Page { heads, ..self.store.page(after, self.config.page, since) })
             }
         };
         let is_accepted = matches!(answer, Answer::Fresh | Answer::Had | Answer::Noted);

@@ -9,6 +9,8 @@
 //!
 //! No stamp is lower than the birth of the node's state, and none ever changes. A stay ends with a shared removal or a deletion. It
 //! outlasts failures, private removals, and restarts from a data directory.
+//!
+//! In the last case, no edit tells the node when that peer stops listing it. It therefore compares only with peers that say they list it.
 
 use std::time::Duration;
 
@@ -24,6 +26,7 @@ pub(super) struct Stay {
     standing: Standing,
     /// See [`Birth::certain`].
     certain: HybridTime,
+    is_omitted_by_others: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +52,7 @@ impl Stay {
             Some(since) => Standing::Inside { since },
             None => Standing::Removed,
         };
-        Stay { tenure: Some(Duration::ZERO), standing, certain: HybridTime::ZERO }
+        Stay { tenure: Some(Duration::ZERO), standing, certain: HybridTime::ZERO, is_omitted_by_others: false }
     }
 
     /// Returns the stamp of the stay, or `None` if the node is outside.
@@ -65,6 +68,11 @@ impl Stay {
         if self.since() == Some(HybridTime::ZERO) { HybridTime::ZERO } else { self.certain }
     }
 
+    /// Returns whether the node is in a stay, and may take the rumors of any member.
+    pub(super) const fn may_fetch(&self) -> bool {
+        self.since().is_some() && !self.is_omitted_by_others
+    }
+
     pub(super) fn awaits_birth(&self) -> bool {
         self.standing == Standing::Unborn
     }
@@ -72,6 +80,7 @@ impl Stay {
     pub(super) fn follow(&mut self, tenure: Tenure, birth: Option<Birth>) {
         self.certain =
             birth.filter(|birth| birth.certain > birth.of_state).map_or(HybridTime::ZERO, |birth| birth.certain);
+        self.is_omitted_by_others = matches!(tenure, Tenure::Unlisted { own_put: None, .. });
         let continues = std::mem::replace(&mut self.tenure, tenure.since()) == tenure.since();
         self.standing = match (tenure, birth) {
             (Tenure::Removed, _) => Standing::Removed,

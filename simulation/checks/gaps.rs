@@ -111,9 +111,11 @@ impl GapAudit<'_> {
             history.exempts(Exemption::GapSpansEntry, counts.missed > 0 && use_up(&mut earlier, &mut excess));
             history
                 .exempts(Exemption::WrongClockJudged, has_wrong_clock(net, last) && use_up(&mut earlier, &mut excess));
+            // a forged head can claim any number
+            if history.exempts(Exemption::MemberLies, excess > 0 && was_lied_about(net, origin, self.began..=last)) {
+                excess = 0;
+            }
             let mut others = earlier + counts.performed;
-            let is_victim = origin != node && was_lied_about(net, origin, self.began..=last);
-            history.exempts(Exemption::MemberLies, is_victim && use_up(&mut others, &mut excess));
             let is_full = has_overflowed(net, node, &[Record::Origins, Record::DeletedGroups], last);
             history.exempts(Exemption::RecordIsFull, is_full && use_up(&mut others, &mut excess));
         }
@@ -129,7 +131,7 @@ impl GapAudit<'_> {
         let heard = BTreeSet::from_iter(heard.map(|heard| heard.message));
         let has_started_since =
             |message: &str| net.reach(message).curve.first().is_none_or(|(first, _)| *first >= began);
-        let mut all = BTreeMap::<usize, OriginCounts>::new();
+        let mut all = BTreeMap::from_iter((0..net.len()).map(|origin| (origin, OriginCounts::default())));
         let told = history.told.iter().map(|told| (told.node, told.message.clone()));
         for (origin, message) in told.chain(history.canaries.borrow().iter().cloned()) {
             all.entry(origin).or_default().add(heard.contains(message.as_str()), has_started_since(&message));

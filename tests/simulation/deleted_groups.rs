@@ -84,6 +84,8 @@ fn requests_and_timers_of_a_deleted_group_do_not_reach_its_replacement() {
             let (node, other) = (net.node(0), net.node(1));
             other.groups().put("g", addresses(&net)).await.unwrap();
             node.groups().put(slow.clone(), addresses(&net)).await.unwrap();
+            // the first rumor waits for the clock of the other node
+            let _ = node.group("g").gossip().send((), &Remote::new("counter", "read")).await.unwrap();
             // the other node answers only after its group has been replaced
             net.set_link_latency(0, 1, Latency::Constant(2_000));
             let sender = node.clone();
@@ -121,9 +123,9 @@ fn a_sender_whose_message_waits_during_the_deletion_receives_an_error() {
                 let remote = Remote::new("counter", "count");
                 actix_web::rt::spawn(async move { node.group("g").gossip().send((), &remote).await })
             };
-            // the first message uses all requests that may be under way, so the second waits
+            // once the silent members were asked for their clocks, the first message uses all requests that may be under way
             let (first, second) = (send(), send());
-            net.advance(ms(100)).await;
+            net.advance(ms(1_000)).await;
             node.groups().del("g").await.unwrap();
             let second = second.await.unwrap().unwrap_err();
             assert_eq!(second.kind, ErrorKind::UnknownGroup, "{second}");

@@ -497,7 +497,7 @@ fn members_report_the_gap_of_an_origin_that_has_ended_and_wait_for_a_silent_one(
     let simulation = Simulation::realistic(2).latency(Latency::Constant(40)).bandwidth(125_000);
     with_sinks(simulation, 4, async |net, sinks| {
         let group = net.node(0).with_deadline(Duration::from_millis(100)).group(GROUP);
-        drop(group.gossip().send(("x".repeat(sized(1_000_000, 2_000_000)),), &Remote::new("record", "hear")).await);
+        drop(group.gossip().send(("x".repeat(sized(1_000_000, 2_000_000)),), &Remote::new("sink", "note")).await);
         drop(group.gossip().send((small(0),), &Remote::new("sink", "note")).await);
         net.advance(3 * SECOND).await;
         assert!(metrics(&net.node(1)).await.gossip.received > 0, "the small rumor has overtaken the large one");

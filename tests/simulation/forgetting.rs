@@ -247,20 +247,24 @@ fn a_node_that_was_removed_from_all_leaves_its_groups_while_it_hangs() {
 fn a_node_counts_its_overflows_and_the_steps_of_its_clock() {
     let mut settings = Settings::default();
     settings.bounds = [(Bounded::Origins, 2)].into_iter().collect();
-    let test = Simulation::new(1).nodes(3).settings(settings).run(async |net| {
+    settings.retained_rumors = 1;
+    let test = Simulation::new(1).nodes(5).settings(settings).run(async |net| {
         let counts = async |node| {
             let load = net.node(node).status().load().await.unwrap();
             let counts = load.into_iter().filter(|(name, _)| name.starts_with("overflows.") || name == "clockSteps");
             Vec::from_iter(counts.map(|(name, fill)| format!("{name} {}", fill.held)))
         };
-        for origin in 0..2 {
+        net.partition([[4]]);
+        for origin in [4, 0, 1, 2, 3] {
             net.tell(origin, &format!("from {origin}"));
+            net.advance(Duration::from_secs(1)).await;
         }
-        net.advance(MINUTE).await;
-        assert_eq!(counts(0).await, [""; 0]);
-        net.tell(2, "from 2");
+        assert_eq!(counts(0).await, [""; 0], "it is ordinary to drop a stream that has run");
+        // the first rumor lies below the floor of the others
+        net.heal();
+        net.tell(4, "from 4 again");
         net.jump_clock(1, 5_000).unwrap();
-        net.advance(Duration::from_secs(1)).await;
+        net.advance(Duration::from_secs(3)).await;
         assert_eq!(counts(0).await, ["overflows.origins 1"]);
         assert_eq!(counts(1).await, ["clockSteps 1", "overflows.origins 1"]);
     });

@@ -209,12 +209,11 @@ fn a_call_of_gossip_send_waits_for_a_stalled_member_and_does_not_fail() {
 #[test]
 fn a_member_that_drains_performs_the_rumors_that_wait_for_an_earlier_one() {
     with_sinks(Simulation::new(7), 2, async |net, sinks| {
-        // rumors for another actor do not wait in the same outbox
-        net.node(1).offer(sinks[1].offer("other")).await.unwrap();
-        net.advance(Duration::from_secs(3)).await;
-        let other = net.node(0).group(net.group()).actor::<Note>("other", "note");
+        // an untyped rumor does not wait in the same outbox
+        let group = net.node(0).group(net.group());
+        let send = async move { group.gossip().send((Note(0, Vec::new()),), &Remote::new("sink", "note")).await };
         net.set_loss(0.999).unwrap();
-        let _lost = tokio::task::spawn_local(async move { other.gossip(Note(0, Vec::new())).await });
+        let _lost = tokio::task::spawn_local(send);
         net.advance(Duration::from_millis(10)).await;
         net.set_loss(0.0).unwrap();
         let all = all(&net);

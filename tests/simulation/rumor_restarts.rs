@@ -130,7 +130,7 @@ fn a_newcomer_reports_no_gap_for_rumors_from_before_it_and_counts_only_those_tha
 
 #[test]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
-fn a_node_that_enters_during_a_partition_counts_no_earlier_rumor_of_the_other_side_in_its_gap() {
+fn a_node_that_enters_during_a_partition_reports_what_it_has_missed_of_the_other_side() {
     for before_the_partition in [0, 3] {
         let mut settings = Settings::default();
         settings.retained_rumors = 8;
@@ -151,24 +151,25 @@ fn a_node_that_enters_during_a_partition_counts_no_earlier_rumor_of_the_other_si
             net.heal();
             net.advance(MINUTE).await;
             let missed = failures(&net.node(2), "rumor", "gap").await as usize;
-            assert!(missed > 0 && missed + newcomer.count() == 30, "{missed} {:?}", newcomer.got());
+            assert_eq!(newcomer.got(), Vec::from_iter(42..50));
+            // it lacks the first rumor of its stay, so the gap also counts the earlier ones
+            assert_eq!(missed, 42);
         });
     }
 }
 
 #[test]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
-fn rumors_that_wait_for_a_method_are_not_overtaken_when_it_comes() {
+fn rumors_that_wait_for_an_actor_are_not_overtaken_when_it_comes() {
     let count: usize = sized(330, 600);
     with_sinks(with_disks(2), 2, async |net, _| {
         let late = Sink::default();
+        net.node(1).withdraw("sink").await.unwrap();
         for number in 0..count {
             if number == count * 5 / 6 {
-                let offer = Offer::new("sink", late.clone().start()).handles::<Note>("note").handles::<Note>("late");
-                net.node(1).withdraw("sink").await.unwrap();
-                net.node(1).offer(offer).await.unwrap();
+                net.node(1).offer(late.offer("sink")).await.unwrap();
             }
-            send(&net, 0, "late", number).await;
+            send(&net, 0, "note", number).await;
         }
         assert!(net.until(MINUTE, |_| late.count() == count).await && late.has_all(count), "{:?}", late.got());
     });
@@ -504,9 +505,9 @@ fn rumors_wait_in_order_while_a_program_refuses_them() {
         let has = |expected: Vec<usize>| *got.lock().unwrap() == expected;
         net.node(1).offer(program()).await.unwrap();
         send(0..10).await;
-        net.advance(25 * SECOND).await;
+        net.advance(2 * MINUTE).await;
         is_up.store(true, Ordering::SeqCst);
-        assert!(net.until(SECOND, |_| has((0..10).collect())).await, "{got:?}");
+        assert!(net.until(2 * SECOND, |_| has((0..10).collect())).await, "{got:?}");
 
         // a stop saves them
         is_up.store(false, Ordering::SeqCst);
@@ -517,11 +518,13 @@ fn rumors_wait_in_order_while_a_program_refuses_them() {
         net.node(1).offer(program()).await.unwrap();
         assert!(net.until(10 * SECOND, |_| has((0..20).collect())).await, "{got:?}");
 
-        // all wait at the same time, and are then counted
+        // all wait at the same time for as long as they are retained, and are then a gap
         is_up.store(false, Ordering::SeqCst);
         send(20..30).await;
-        net.advance(35 * SECOND).await;
-        assert_eq!(failures(&net.node(1), "rumor", "refused").await, 10);
+        net.advance(Settings::default().retained_age - 5 * SECOND).await;
+        assert_eq!(failures(&net.node(1), "rumor", "gap").await, 0);
+        net.advance(20 * SECOND).await;
+        assert_eq!(failures(&net.node(1), "rumor", "gap").await, 10);
         is_up.store(true, Ordering::SeqCst);
         send(30..31).await;
         assert!(net.until(SECOND, |_| has((0..20).chain([30]).collect())).await, "{got:?}");

@@ -157,8 +157,8 @@ async fn about(client: &Client, members: &[Member], findings: &mut Findings) -> 
             let way = if off < 0.0 { "behind" } else { "ahead of" };
             findings.wrong(
                 format!("the clock of {sid} is {:.0} s {way} the clock of this machine", off.abs() / 1_000.0),
-                "Synchronize the clocks of all machines, with chrony or systemd-timesyncd. Chinwag works with wrong clocks, but \
-                 logs and the ages in its lists mislead.",
+                "Synchronize the clocks of all machines, with chrony or systemd-timesyncd. A wrong clock can misjudge the rumors \
+                 that are sent while a node enters a group, and logs mislead.",
             );
         }
         if let Some(files) = number("files").filter(|files| *files < MIN_OPEN_FILES) {

@@ -48,7 +48,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if let Some(doubts) = self.doubts() {
             doubts.tick(micros(turn.now));
         }
-        if !self.is_in_group() && !self.hands_out_rumors() {
+        if !self.stay.may_fetch() && !self.hands_out_rumors() {
             return self.schedule.rest();
         }
         if stretch > 1 || self.would_only_find_traffic(turn.now) {

@@ -54,6 +54,9 @@ fn a_push_begins_the_stay_of_an_unlisted_node_at_its_own_put_or_else_at_that_rum
         driver.ask(&mut guest, 7, Request::Compare { hash: 1, after: None, buckets: Vec::new() });
         assert!(!guest.is_in_group(), "a comparison does not say that its sender lists the node");
         assert_eq!(driver.push_all(&mut guest, &[3, 2, 1]), expected);
+        driver.members.count = 2;
+        let compares = !sends(&driver.tell(&mut guest, Input::Timer(Timer::Tick))).is_empty();
+        assert_eq!(compares, own_put.is_some());
     }
 }
 
