@@ -277,9 +277,6 @@ impl Rosters {
                 if self.rosters.contains_key(&gid) {
                     self.date_view(&gid, &relayed);
                 }
-                if joins {
-                    snapshot.private = self.unrelated_members(&gid, &relayed).unwrap_or_default();
-                }
             }
             if let Some(stamp) = snapshot.shared.base_stamp()
                 && snapshot.shared.mentions(&self.me)

@@ -1,4 +1,5 @@
-//! How a later member gets a group that was only put locally: it copies the private layer of one member.
+//! How a later member gets a group that was only put locally: it copies the private layer of one member, once. The sets of further
+//! members change nothing, because views may differ on purpose.
 
 use super::{
     declarations::{Declaration, Declarations},
@@ -10,7 +11,7 @@ use super::{
 };
 use crate::{
     group::Groups,
-    identity::{Gid, Nid},
+    identity::Nid,
 };
 
 impl Roster {
@@ -156,22 +157,5 @@ impl Rosters {
         };
         // another node's private add brings no running node into the group
         is_new && (joins || offered.shares(&self.me, &self.declarations)) && offered.lists(&self.me, &self.declarations)
-    }
-
-    /// Returns marks for the members of a set that has nobody in common with the one that this node has copied. A node that joins two
-    /// clusters, each with its own group of a name that it declares, is in both.
-    pub(super) fn unrelated_members(&self, gid: &Gid, offered: &Layer) -> Option<Layer> {
-        self.declarations.naming(gid, &self.me)?;
-        let roster = self.rosters.get(gid).filter(|roster| !roster.is_stored)?;
-        let copied = roster.founding_put().filter(|base| base.stamp != Stamp::by(&self.me, base.stamp.time))?;
-        let set = &offered.put()?.set;
-        let mut members = Layer::default();
-        for nid in set.iter().map(|(_, member)| member.nid).filter(|nid| *nid != self.me && offered.seats(nid)) {
-            if roster.private.mentions(&nid) {
-                return None;
-            }
-            members.marks.insert(nid, Mark { stamp: copied.stamp.next(), seat: set.seat_of(&nid) });
-        }
-        Some(members)
     }
 }
