@@ -3,7 +3,7 @@
 
 use super::{
     declarations::{Declaration, Declarations},
-    layer::{Base, Layer, Mark},
+    layer::{Base, Layer},
     layers::{Roster, Side},
     machine::Rosters,
     snapshot::Snapshot,
@@ -29,12 +29,7 @@ impl Roster {
 
     /// Returns the local put that has made the group. One that narrows a shared or declared group is only a view of that.
     pub(super) fn founding_put(&self) -> Option<&Base> {
-        self.independent_put().filter(|_| self.shared().base.is_none())
-    }
-
-    /// Returns the local put, unless it has narrowed a declared group.
-    fn independent_put(&self) -> Option<&Base> {
-        let base = self.private.base.as_ref().filter(|base| base.put.is_some())?;
+        let base = self.private.base.as_ref().filter(|base| base.put.is_some() && self.shared().base.is_none())?;
         self.private.overruled.values().all(|stamp| *stamp != base.stamp).then_some(base)
     }
 
@@ -43,45 +38,6 @@ impl Roster {
         let Some(copied) = self.founding_put().map(|base| base.stamp).filter(|stamp| *stamp < shared) else { return };
         if !copied.is_relayed() && copied != Stamp::by(me, copied.time) {
             self.private.marks.retain(|_, mark| mark.stamp.author != copied.author);
-        }
-    }
-
-    /// Adds to the shared layer what the members of a locally put group need to follow it.
-    pub(super) fn tie_to_shared_layer(&mut self, me: &Nid, declarations: &Declarations) {
-        self.tie_to_founders(me, declarations);
-        self.tie_to_newcomer(me, declarations);
-        self.share_retirements();
-    }
-
-    /// Lets the shared edits of a declared group reach the members that have only put it, with the set that this node has.
-    fn tie_to_founders(&mut self, me: &Nid, declarations: &Declarations) {
-        if self.shared().is_empty() || declarations.naming(&self.gid, me).is_none() {
-            return;
-        }
-        let Some(digest) = self.founding_put().and_then(Base::set).map(|set| set.digest()) else { return };
-        if !self.shared().local_sets.contains(&digest) {
-            self.merge(Side::Shared, Layer { local_sets: [digest].into(), ..Layer::default() });
-        }
-    }
-
-    /// Makes the same tie for a newcomer that has put or deleted the group before it could copy the set.
-    fn tie_to_newcomer(&mut self, me: &Nid, declarations: &Declarations) {
-        if self.follows {
-            return;
-        }
-        let Some(put) = self.independent_put() else { return };
-        let Some(edit) = self.shared().base_stamp().filter(|edit| *edit > put.stamp) else { return };
-        let is_by_newcomer = declarations.all_naming(&self.gid).any(|declaration| {
-            edit == Stamp::by(&declaration.nid, edit.time)
-                && declaration.has_started_after(put.stamp)
-                && !self.overrules(declaration)
-        });
-        if is_by_newcomer && let Some(digest) = put.set().map(|set| set.digest()) {
-            // the newcomer could not record whom its edit has removed
-            let former = put.nodes().chain(self.private.marks.keys().copied());
-            let marks = former.map(|nid| (nid, Mark::out(edit))).collect();
-            self.merge(Side::Shared, Layer { marks, local_sets: [digest].into(), ..Layer::default() });
-            self.settle(me, declarations);
         }
     }
 

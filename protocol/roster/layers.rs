@@ -44,6 +44,7 @@ pub(super) struct Roster {
     deleted_at: Option<UnixMicros>,
     pub private: Layer,
     /// Whether the shared layer counts here. It does not if the group was put locally, and the layer edits another set of that name.
+    /// A public layer counts on every node, because a cluster has only one group of its name.
     pub follows: bool,
     /// The base from which the view was made.
     pub shown: Option<Stamp>,
@@ -135,6 +136,7 @@ impl Roster {
     pub(super) fn settle(&mut self, me: &Nid, declarations: &Declarations) {
         self.follows = self.private.put().is_none_or(|put| {
             self.gid.is_all()
+                || self.shared.is_public
                 || self.shared.mentions(me)
                 || declarations.naming(&self.gid, me).is_some()
                 || self.shared.local_sets.contains(&put.set.digest())

@@ -47,7 +47,7 @@ impl Rosters {
         let Some(roster) = self.rosters.get_mut(gid) else { return };
         let followed = roster.follows;
         roster.settle(&self.me, &self.declarations);
-        roster.tie_to_shared_layer(&self.me, &self.declarations);
+        roster.share_retirements();
         if !roster.shared().is_public
             && !roster.shared().is_empty()
             && self.declarations.naming(gid, &self.me).is_some()
