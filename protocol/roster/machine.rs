@@ -254,6 +254,12 @@ impl Rosters {
         away
     }
 
+    /// Iterates over this node's groups whose rosters have a node, dead or alive. `all` is not among them.
+    pub fn groups_of<'a>(&'a self, nid: &'a Nid, groups: &'a Groups) -> impl Iterator<Item = &'a Gid> {
+        let has_node = |gid: &Gid| self.rosters.get(gid).is_some_and(|roster| roster.lists(nid, &self.declarations));
+        groups.names().filter(move |gid| !gid.is_all() && has_node(gid))
+    }
+
     /// Returns what the peer at an address has declared.
     pub fn known(&self, node: NodeAddr) -> Known {
         let known = Known::at(node);

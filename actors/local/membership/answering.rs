@@ -283,11 +283,10 @@ impl Membership {
         self.with_facts(&membership, newcomer, ping, timeout)
     }
 
-    /// Returns groups that list a node. A welcome carries them, and the node then fetches their rosters.
+    /// Returns groups whose rosters have a node, even if it counts as failed. A welcome carries them, and the node then fetches them.
     pub(super) fn listed_in(&self, nid: &Nid) -> Vec<Gid> {
         let groups = self.state.groups.borrow();
-        let names = groups.listing(nid).map(|(gid, _)| gid).filter(|gid| !gid.is_all());
-        names.take(MAX_LISTED_GROUPS).cloned().collect()
+        self.state.rosters.borrow().groups_of(nid, &groups).take(MAX_LISTED_GROUPS).cloned().collect()
     }
 
     /// Pings a node for a peer.
