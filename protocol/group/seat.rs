@@ -36,6 +36,18 @@ impl Seat {
         Seat { node, keys }
     }
 
+    /// Returns this seat of an add or a rem under the last put, which has given the node the seat `put`.
+    ///
+    /// Only a put chooses keys. An edit that has other ones was made on an earlier put, and another node may have them now.
+    pub(crate) fn under_put(self, put: Option<Seat>) -> Seat {
+        let is_given = |key: &Sid| put.as_ref().is_some_and(|put| put.keys.contains(key));
+        if self.keys.iter().all(|key| is_sid_of(key, &self.node.nid()) || is_given(key)) {
+            self
+        } else {
+            Seat::after_add(put, self.node)
+        }
+    }
+
     /// Returns what a rem of a key leaves of the seat. A rem that is meant for this node leaves nothing if it has no such key here.
     pub(crate) fn without(mut self, sid: &str) -> Option<Seat> {
         let before = self.keys.len();

@@ -175,9 +175,10 @@ impl Roster {
     /// Returns the seat that an operator has given a node.
     pub(super) fn assigned_seat(&self, nid: &Nid) -> Option<Seat> {
         let base = self.base();
+        let put = base.and_then(Base::set).and_then(|set| set.seat_of(nid));
         match self.mark(nid) {
-            Some(mark) if base.is_none_or(|base| base.stamp < mark.stamp) => mark.seat.clone(),
-            _ => base?.set()?.seat_of(nid),
+            Some(mark) if base.is_none_or(|base| base.stamp < mark.stamp) => Some(mark.seat.clone()?.under_put(put)),
+            _ => put,
         }
     }
 

@@ -13,7 +13,7 @@ use super::{
     stamp::Stamp,
 };
 use crate::{
-    group::{Group, GroupConfig, Groups},
+    group::{Group, GroupConfig, Groups, Seat},
     identity::{Gid, NodeAddr},
     time::UnixMicros,
 };
@@ -205,4 +205,25 @@ fn a_view_that_was_put_locally_follows_the_removal_and_the_return_of_a_declared_
 
     rosters.write(&town(), Side::Shared, add(at(STARTED + 2), 1), &mut groups);
     assert!(groups.lists(&town(), &node(1).key()));
+}
+
+#[test]
+fn an_add_that_has_the_key_of_an_earlier_put_gives_the_same_view_in_either_order() {
+    let at = |micros: u64| Stamp::by(&node(0).key(), UnixMicros::new(micros));
+    let mut set = Group::default();
+    set.insert("0".parse().unwrap(), node(1));
+    let put = Layer::of_base(Base::of(at(1), Arc::new(GroupConfig::new(town())), Arc::new(set)));
+    let seat = Seat { node: node(0), keys: vec!["0".parse().unwrap()] };
+    let add = Layer::of_mark(node(0).key(), Mark { stamp: at(2), seat: Some(seat) });
+    for edits in [[&put, &add], [&add, &put]] {
+        let mut groups = Groups::new(node(0));
+        let mut rosters = Rosters::new(node(0).key(), true, &groups, &MemberTable::default());
+        for edit in edits {
+            rosters.write(&town(), Side::Shared, edit.clone(), &mut groups);
+        }
+        rosters.arrive(&node(1), &mut groups);
+        let view = groups.get(&town()).unwrap();
+        assert_eq!(view.sid_of(&node(0).key()), Some(&node(0).sid()));
+        assert_eq!(view.get("0").unwrap().node, node(1));
+    }
 }
