@@ -47,7 +47,8 @@ impl Membership {
                 while is_pending(&shared.borrow().swim, &to) && state.now() < end {
                     state.clock.sleep(PENDING_PAUSE).await;
                 }
-                if !shared.borrow().swim.is_passive(&to.key()) {
+                // an address that has never answered may be that of a member with rosters, for which this would be a private edit
+                if !shared.borrow().swim.passive_members().any(|passive| passive == to.key()) {
                     return;
                 }
                 for node in nodes.iter().filter(|node| !node.is_same_node(&to)) {
