@@ -22,7 +22,7 @@ impl Rosters {
     pub(super) fn horizon_for(&self, purpose: Purpose, horizon: UnixMicros) -> UnixMicros {
         match purpose {
             Purpose::Join => horizon.min(self.expiry()),
-            Purpose::Repair | Purpose::Reply => horizon,
+            Purpose::Repair | Purpose::Reply | Purpose::Hold => horizon,
         }
     }
 

@@ -47,6 +47,8 @@ pub enum Purpose {
     Repair,
     /// The peer has asked first, and need not ask again.
     Reply,
+    /// It has joined through the receiver, which is to hold the groups that it was started in. The answer has no layers.
+    Hold,
 }
 
 /// Asks for the layers that differ.
@@ -87,6 +89,11 @@ pub struct RosterPage {
 }
 
 impl RosterQuery {
+    /// Returns why the sender asks.
+    pub const fn purpose(&self) -> Purpose {
+        self.purpose
+    }
+
     /// Returns the query as an argument of a call.
     pub fn to_value(&self) -> Value {
         // numbers and names can always be written

@@ -9,7 +9,6 @@ use super::{
     machine::{Absence, Rosters},
 };
 use crate::{
-    call::CallError,
     group::{Groups, Seat},
     identity::{Gid, Nid, NodeAddr, Sid},
     peer::known::Known,
@@ -201,21 +200,5 @@ impl Rosters {
             let mark = Mark { stamp: roster.layer(side).latest(Some(nid)).remembered(started), seat: Some(seat) };
             self.write(gid, side, Layer { is_public: side == Side::Shared, ..Layer::of_mark(*nid, mark) }, groups);
         }
-    }
-
-    /// Makes this node hold a group that a newcomer was started in, so that the group can be called through its seed.
-    ///
-    /// # Errors
-    /// As [`Groups::put`].
-    pub fn found(&mut self, gid: &Gid, newcomer: &Nid, groups: &mut Groups) -> Result<(), CallError> {
-        let Some(declaration) = self.declarations.naming(gid, newcomer) else { return Ok(()) };
-        if gid.is_local()
-            || groups.has(gid)
-            || self.rosters.get(gid).is_some_and(|roster| roster.overrules(declaration))
-        {
-            return Ok(());
-        }
-        self.merge(gid, Side::Private, Layer::default(), groups);
-        self.show(gid, groups)
     }
 }

@@ -33,6 +33,7 @@ mod editing;
 mod exchange;
 mod farewells;
 mod forgetting;
+mod holding;
 mod inheriting;
 mod journal;
 mod layer;

@@ -419,7 +419,9 @@ impl Handler<Request> for Membership {
             return Response::Now(match request.call.method.as_str() {
                 wire::SETTLED => self.report().and_then(value),
                 wire::COLLECT => self.collect(&request.call.arguments, context).and_then(value),
-                wire::ROSTERS => self.answer_rosters(&request.call, context).and_then(value),
+                wire::ROSTERS => {
+                    return self.answer_rosters(&request.call, context).unwrap_or_else(|why| Response::Now(Err(why)));
+                }
                 _ => self.take_rumor(&request.call, context).and_then(|()| value(Value::Null)),
             });
         }

@@ -1,10 +1,11 @@
 //! Takes in a newcomer, and creates the groups that nodes are started in.
 //!
-//! Each of these is one step of the actor, so a newcomer that gives up its request is never a member without its groups.
+//! Taking in is one step of the actor, so a newcomer that gives up its request is in each of its groups that this node holds.
 
 use actix::{Context, Handler, Message, ResponseFuture};
 use chinwag_protocol::{
     call::CallError,
+    identity::Nid,
     member_list::Known,
     swim::{Incarnation, Input, Statement},
 };
@@ -72,13 +73,29 @@ impl Handler<AddNewcomer> for Membership {
         self.apply_inputs(&mut membership, [Input::Met(peer, incarnation)]);
         let groups = Vec::from_iter(groups.into_iter().flatten().filter(|gid| !gid.is_local() && !gid.is_all()));
         self.settle_groups(&mut membership);
-        let founded = membership
-            .change_groups(|rosters, views, _| groups.iter().try_for_each(|gid| rosters.found(gid, &peer, views)));
         let starting = self.follow_groups(&membership);
         self.finish(&mut membership, context);
         for gid in groups.iter().filter(|gid| self.state.groups.borrow().lists(gid, &peer)) {
             self.announce(&membership, gid, std::slice::from_ref(&node));
         }
-        Box::pin(starting.map(|started| founded.and(started)))
+        starting
+    }
+}
+
+/// Makes the views of the groups that a newcomer was started in. The result comes when their services run.
+#[derive(Debug, Message)]
+#[rtype(result = "Result<(), CallError>")]
+pub(super) struct HoldGroups(pub Nid);
+
+impl Handler<HoldGroups> for Membership {
+    type Result = Done;
+
+    fn handle(&mut self, HoldGroups(newcomer): HoldGroups, context: &mut Context<Membership>) -> Done {
+        let shared = self.membership.clone();
+        let mut membership = shared.borrow_mut();
+        let held = membership.change_groups(|rosters, views, _| rosters.hold_groups_of(&newcomer, views));
+        let starting = self.follow_groups(&membership);
+        self.finish(&mut membership, context);
+        Box::pin(starting.map(|started| held.and(started)))
     }
 }

@@ -7,11 +7,12 @@
 //! newcomer <-- a page of the seed's view ---------------------------------------- seed   and so on, until both views agree
 //! newcomer -- facts --> seed, page by page: what the members say of themselves
 //! newcomer -- rosters --> seed, page by page; and to the peers that may know more of its groups
+//! newcomer -- rosters --> seed, if that is outside one of those groups: it is to hold them
 //! ```
 //!
-//! [`chinwag_protocol::join`] decides whom the node asks, and when. A seed is tried at all addresses that its name resolves to. A group
-//! that the seed does not know is created there, so that the next newcomer finds the previous one. A passive seed, such as a reference
-//! node, is asked for `all` and the groups by `groups.add`, and the node then joins through an active member that the seed knows.
+//! [`chinwag_protocol::join`] decides whom the node asks, and when. A seed is tried at all addresses that its name resolves to. A
+//! passive seed, such as a reference node, is asked for `all` and the groups by `groups.add`, and the node then joins through an active
+//! member that the seed knows.
 //!
 //! A seed also names the members that have recently left or failed, because gossip may still tell the newcomer that they are alive. A
 //! restarted node that knows nobody is *welcomed*: the members that hear of its new life say so in their probes, and it joins through the

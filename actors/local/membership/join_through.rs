@@ -110,6 +110,10 @@ pub(super) async fn join_through_member(
         fetch_rosters(state, handle, seed, Purpose::Join).await?;
         consult_members(state, handle, &answerer).await;
     }
+    let needs_holder = state.rosters.borrow().has_groups_without(&answerer, &state.groups.borrow());
+    if needs_holder && !matches!(through, Through::Rejoin) {
+        fetch_rosters(state, handle, seed, Purpose::Hold).await?;
+    }
     // The pages of the view have been applied by now, so gossip knows the members of `all`.
     let enter = Enter { gid: Gid::all(), through: Some(seed.clone()) };
     handle.caller.wiring().actors.gossip.deliver(enter).await?;

@@ -16,11 +16,13 @@ use chinwag_protocol::{
 
 use super::{
     actor::{ActorHandle, Membership},
+    admitting::HoldGroups,
     state::MembershipState,
     wire::{NO_FROM, ROSTERS},
 };
 use crate::{
     local::groups::{arguments::usable_options, map::follow},
+    request::{Response, value},
     runtime::task::outlasting,
     wiring::{messages::Inputs, state::NodeState},
 };
@@ -31,13 +33,16 @@ impl Membership {
         &mut self,
         call: &Call,
         context: &mut Context<Membership>,
-    ) -> Result<Value, CallError> {
+    ) -> Result<Response, CallError> {
         let argument = |index: usize| call.arguments.get(index).unwrap_or(&Value::Undefined);
         let query = RosterQuery::from_value(argument(2))?;
         let stated: Stated = argument(1).clone().deserialize()?;
         let sender = self.identify_sender(peer::sender(call)?.map(Into::into), &stated, None, context)?;
         let peer = sender.ok_or_else(|| CallError::argument("gossip.rosters", 1, "message", NO_FROM))?.member.nid;
         self.set_clock_of_rosters();
+        if query.purpose() == Purpose::Hold {
+            return Ok(self.hold_groups_of(peer, &query));
+        }
         let rosters = self.state.rosters.borrow();
         if rosters.owes_query(&query) {
             let mut membership = self.membership.borrow_mut();
@@ -45,7 +50,24 @@ impl Membership {
             self.compare_rosters(&mut membership);
         }
         let page = rosters.answer(&peer, &query, &self.state.groups.borrow()).to_value()?;
-        Ok(part_of_page(page, argument(3).as_f64().unwrap_or(0.0) as usize))
+        Ok(Response::Now(value(part_of_page(page, argument(3).as_f64().unwrap_or(0.0) as usize))))
+    }
+
+    /// Answers a newcomer once this node holds the groups that it was started in.
+    fn hold_groups_of(&self, newcomer: Nid, query: &RosterQuery) -> Response {
+        let rosters = self.state.rosters.borrow();
+        let lacks_groups = !rosters.unheld_groups(&newcomer, &self.state.groups.borrow()).is_empty();
+        let lacks_edits = lacks_groups && rosters.owes_query(query);
+        let informant = self.membership.borrow().address(&newcomer).filter(|_| lacks_edits).cloned();
+        let state = self.state.clone();
+        let handle = self.handle.clone();
+        Response::Later(Box::pin(async move {
+            if let Some(node) = informant {
+                fetch_rosters(&state, &handle, &node, Purpose::Reply).await?;
+            }
+            handle.ask(HoldGroups(newcomer)).await??;
+            value(RosterPage::default().to_value()?)
+        }))
     }
 
     fn set_clock_of_rosters(&self) {
