@@ -84,11 +84,14 @@ impl Rosters {
     }
 
     /// Forgets a group that has no view here: one without edits, or else the one that was deleted first, or else the one that was put first.
+    /// One that overrules a declaration comes last, because that would count again.
     fn forget_oldest_roster(&mut self, spared: &Gid, groups: &Groups) {
         let mut oldest = None;
         for roster in self.rosters.values() {
             let is_gone = roster.base().map_or(roster.is_unedited(), |base| base.put.is_none());
-            let rank = (!is_gone, roster.shown);
+            let mut declared =
+                roster.shared().overruled.keys().filter_map(|(nid, _)| self.declarations.naming(&roster.gid, nid));
+            let rank = (declared.any(|declaration| roster.overrules(declaration)), !is_gone, roster.shown);
             if oldest.is_none_or(|(least, _)| rank < least) && !groups.has(&roster.gid) && roster.gid != *spared {
                 oldest = Some((rank, roster));
             }
