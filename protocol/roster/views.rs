@@ -22,9 +22,10 @@ pub(super) const MAX_ROSTERS: usize = 2 * MAX_GROUPS;
 const MAX_UNJUDGED_REMOVALS: usize = 262_144;
 
 impl Rosters {
-    /// Returns how many rosters there are, and their bound.
+    /// Returns how many rosters there are, and their bound. That exceeds the bound on groups, because the roster of a view has to stay.
     pub fn fill(&self) -> (usize, usize) {
-        (self.rosters.len(), self.bounds.or(Bounded::Rosters, MAX_ROSTERS))
+        let most_groups = self.bounds.or(Bounded::Groups, MAX_GROUPS);
+        (self.rosters.len(), self.bounds.or(Bounded::Rosters, MAX_ROSTERS).max(most_groups + 1))
     }
 
     /// Returns how often rosters or removals were forgotten for lack of room.
