@@ -13,6 +13,7 @@ use super::{
     stamp::Stamp,
 };
 use crate::{
+    bounds::Bounded,
     group::{Group, GroupConfig, Groups, Seat},
     identity::{Gid, NodeAddr},
     time::UnixMicros,
@@ -226,4 +227,17 @@ fn an_add_that_has_the_key_of_an_earlier_put_gives_the_same_view_in_either_order
         assert_eq!(view.sid_of(&node(0).key()), Some(&node(0).sid()));
         assert_eq!(view.get("0").unwrap().node, node(1));
     }
+}
+
+#[test]
+fn a_member_at_its_limit_of_groups_gets_a_further_group_when_another_one_is_deleted() {
+    let at = |micros: u64| Stamp::by(&node(1).key(), UnixMicros::new(micros));
+    let mut groups = Groups::new(node(0)).within([(Bounded::Groups, 2)].into_iter().collect());
+    let mut rosters = Rosters::new(node(0).key(), true, &groups, &MemberTable::default());
+    let crew = Gid::new("crew").unwrap();
+    rosters.write(&crew, Side::Shared, add(at(1), 0), &mut groups);
+    rosters.write(&town(), Side::Shared, put(at(2), [0]), &mut groups);
+    assert!(groups.has(&crew) && !groups.has(&town()));
+    rosters.write(&crew, Side::Shared, Layer::of_base(Base { stamp: at(3), put: None }), &mut groups);
+    assert!(!groups.has(&crew) && groups.lists(&town(), &node(0).key()));
 }

@@ -103,7 +103,11 @@ impl Rosters {
         match (groups.has(gid), has_new_base) {
             (false, _) if !is_member => {}
             (true, true) if is_deleted && !is_member => {
+                let was_full = groups.is_full();
                 self.last_deleted = self.hide(gid, groups).map(|view| (gid.clone(), view));
+                if was_full {
+                    self.show_refused(groups);
+                }
             }
             (false, _) | (true, true) => {
                 if let Err(why) = self.show(gid, groups) {
@@ -114,6 +118,14 @@ impl Rosters {
         }
         self.update_tenure(gid, groups);
         self.update_era(gid, groups);
+    }
+
+    /// Gives the room of a deleted view to a group that has this node as a member, and that had none.
+    fn show_refused(&mut self, groups: &mut Groups) {
+        let mut unshown = self.rosters.values().filter(|roster| !groups.has(&roster.gid));
+        if let Some(roster) = unshown.find(|roster| roster.lists(&self.me, &self.declarations)) {
+            self.refresh(&roster.gid.clone(), Vec::new(), groups);
+        }
     }
 
     /// Drops a view, and returns it.

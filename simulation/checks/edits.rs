@@ -123,10 +123,18 @@ impl<'a> Survey<'a> {
 
     /// Returns the nodes whose views count. A node lists itself in `all` even if it was removed.
     fn judged(&self) -> impl Iterator<Item = usize> {
-        self.replay
-            .present()
-            .into_iter()
-            .filter(|node| self.group != "all" || self.replay.listing(*node, *node) == Listing::In)
+        let present = self.replay.present().into_iter().filter(|node| !self.has_no_room(*node));
+        present.filter(|node| self.group != "all" || self.replay.listing(*node, *node) == Listing::In)
+    }
+
+    /// Whether a member lacks the group, and has as many others as it can hold.
+    fn has_no_room(&self, node: usize) -> bool {
+        if self.views.contains_key(&node) || self.replay.listing(node, node) == Listing::Out {
+            return false;
+        }
+        let mut is_full = false;
+        self.net.node(node).visit_load(&mut |name, fill| is_full |= name == "groups" && fill.held == fill.most);
+        self.history.exempts(Exemption::NoRoomForGroup, is_full)
     }
 
     /// Returns the members without local edits that such a member lists, itself included.

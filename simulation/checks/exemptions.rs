@@ -76,6 +76,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "Each node has its own view of every group"
     OutsiderHasStaleView,
+    /// The member is at its limit of groups, and lacks this one.
+    ///
+    /// `docs/groups.md`: "It gets the group when another one is deleted"
+    NoRoomForGroup,
 
     // Messages that have not run.
     /// The message was sent before its receiver was ready and certainly in the group, or to a former life.
