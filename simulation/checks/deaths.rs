@@ -2,7 +2,9 @@
 
 use std::{future::ready, ops::Range, time::Duration};
 
-use super::future::CheckFuture;
+use chinwag_protocol::assumptions::Record;
+
+use super::{assumptions::has_overflowed, future::CheckFuture};
 use crate::{
     Net,
     checks::{
@@ -155,12 +157,23 @@ impl EndedProcess<'_> {
         for (gid, views) in sightings.views.borrow().iter() {
             for (&viewer, views) in views {
                 let is_listed = net.lives(viewer) && views.last().is_some_and(|view| view.members.contains(&self.node));
-                if is_listed && self.known_report((viewer, net.life(viewer)), net.now()).is_some() {
+                if is_listed
+                    && let Some(report) = self.known_report((viewer, net.life(viewer)), net.now())
+                    && !self.is_named_after_forgetting(viewer, report)
+                {
                     return Some(format!("in {gid}, node {viewer} keeps listing a node whose end it has reported"));
                 }
             }
         }
         None
+    }
+
+    /// Whether an edit has named the node after a report, when the viewer had dropped records of gone members for lack of room.
+    fn is_named_after_forgetting(&self, viewer: usize, report: &Notice) -> bool {
+        let admissions = self.net.state::<Chronicle>().admissions(self.node);
+        let mut later = admissions.iter().filter(|call| call.start > report.at);
+        let is_forgotten = later.any(|call| has_overflowed(self.net, viewer, &[Record::Members], call.end));
+        self.history.exempts(Exemption::RecordIsFull, is_forgotten)
     }
 
     /// Returns the report of the end that a process has made before some time, or has on its disk.
