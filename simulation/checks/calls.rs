@@ -109,6 +109,11 @@ pub(super) fn wrong_replies<'a>(net: &'a Net, history: &'a History) -> CheckFutu
                 }
                 _ => performed(entry),
             };
+            // A caller asks its relay again after an eighth of the time, and replaces it after a further sixth.
+            let last_third = entry.end - (entry.end - entry.start) / 3;
+            let may_lack_relay = answer == Performed::Unknown
+                && timeline.faults(last_third, entry.end).any(|span| span.from >= last_third);
+            let has_fault = has_fault || may_lack_relay;
             let count = runs(net, node, entry);
             let is_due = net.timeline().lives.get(&(node, 0)).is_some_and(|life| life.started <= entry.start)
                 && !(net.is_missing(node) && net.timeline().lives[&(node, net.life(node))].ended < entry.start);
