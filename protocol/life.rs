@@ -16,7 +16,8 @@
 //!
 //! These limits fit together if the clocks of the nodes differ by less than a quarter of an hour. Answers therefore state the clock
 //! of their node, and each node uses the median of its own clock and those of the last peers that answered it. A minority of wrong
-//! or lying peers cannot move a median. Nodes state their clocks without this correction, so that errors do not add up.
+//! or lying peers cannot move a median. Nodes state their clocks without this correction, so that errors do not add up. A clock that
+//! is far behind has no vote, even on its own node.
 //!
 //! A node can always contradict what others say of it, also after a restart: whatever other nodes believe, the node's own
 //! answer can exceed it. And a liar that repeats its claims does not force the node through one life after the other.
@@ -193,7 +194,7 @@ impl Lives {
         self.median(now).saturating_add(HELD)
     }
 
-    /// Abandons this node's life if its peers do not believe it, and no clock says that they are wrong. Returns the next life.
+    /// Abandons this node's life if every clock says that it is too late, and its own clock is right. Returns the next life.
     pub fn abandon_unbelieved(&mut self, now: Duration, life: u64) -> Option<u64> {
         let is_beyond = |start: StartMillis| life > start.clock_at(now).saturating_add(STATED);
         if !is_beyond(self.start) {
@@ -202,7 +203,8 @@ impl Lives {
         let stating = || self.witnesses.iter().filter_map(|witness| Some((witness.stated?, witness.start)));
         let median = self.start.plus_millis(self.median_of(stating().map(|(_, start)| start)));
         let agree = stating().next().is_some() && stating().all(|(stated, _)| is_beyond(stated));
-        (agree && is_beyond(median)).then(|| self.begin_again(now, median))
+        let is_right = median.millis_ahead_of(self.start) <= STATED.cast_signed();
+        (agree && is_right && is_beyond(median)).then(|| self.begin_again(now, median))
     }
 
     /// Abandons this node's life, which a member has refused as too late, if its own clock agrees. Returns the next life.
@@ -268,8 +270,16 @@ impl Lives {
         let voting = starts.filter(|start| start.millis_ahead_of(self.start) >= -STATED.cast_signed());
         let mut clocks: Vec<i64> = voting.map(|start| self.ahead(start)).chain([0]).collect();
         clocks.sort_unstable();
-        // Of two medians the later one counts, so that a newcomer whose clock is behind believes its seed.
-        clocks[clocks.len() / 2]
+        loop {
+            // Of two medians the later one counts, so that a newcomer whose clock is behind believes its seed.
+            let median = clocks[clocks.len() / 2];
+            // a clock that is far behind the median is wrong, too
+            let lagging = clocks.partition_point(|clock| *clock < median.saturating_sub(STATED.cast_signed()));
+            if lagging == 0 {
+                return median;
+            }
+            clocks.drain(..lagging);
+        }
     }
 
     fn find_median(&mut self) {
@@ -380,6 +390,17 @@ mod tests {
     }
 
     #[test]
+    fn two_clocks_that_lag_by_different_years_do_not_outvote_a_right_one() {
+        let year = 365 * 24 * 60 * MINUTE;
+        let now = Duration::ZERO;
+        let mut lives = Lives::new(BORN - 9 * year);
+        lives.compare_clocks(now, 1, BORN - 3 * year, Some(BORN - 3 * year));
+        assert_eq!(lives.abandon_unbelieved(now, BORN), None);
+        lives.compare_clocks(now, 2, BORN, Some(BORN));
+        assert_eq!(lives.limits(now).claimed, BORN + CLAIMED);
+    }
+
+    #[test]
     fn a_claim_that_nobody_believes_is_not_answered() {
         let limits = Lives::new(BORN).limits(Duration::ZERO);
         assert_eq!(limits.above(BORN + 101 * MINUTE), None);
@@ -404,7 +425,8 @@ mod tests {
         assert_eq!(moved(&[(1, BORN), (2, BORN - 5), (3, MOST), (4, MOST)]), 0);
         assert_eq!(moved(&[(1, 0), (2, 0), (3, 0)]), 0, "clocks may be behind by any amount");
         assert_eq!(moved(&[(1, BORN + day)]), day);
-        assert_eq!(moved(&[(1, BORN + day), (2, BORN + 2 * day), (3, BORN - day)]), day);
+        assert_eq!(moved(&[(1, BORN + day), (2, BORN + 2 * day), (3, BORN - day)]), 2 * day);
+        assert_eq!(moved(&[(1, BORN + day), (2, BORN + day), (3, MOST)]), day);
         let replaced: Vec<_> = (0..100).map(|peer| (peer, if peer < 95 { MOST } else { BORN })).collect();
         assert_eq!(moved(&replaced), 0);
     }
