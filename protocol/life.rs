@@ -10,7 +10,7 @@
 //! 1 h 30    the life that a node takes when such claims are repeated. No claim is believed that exceeds it, until half an
 //!           hour later
 //! 1 h 35    the latest life that a node holds for a peer against that peer's own answer
-//! 1 h 40    the latest claim that a node answers after its start, because its own earlier life may have been that late
+//! 1 h 40    the latest claim that a node answers until it has taken such a life, because its former process may have taken one
 //! 2 h       the latest life that a node can state when it is asked at its own address
 //! ```
 //!
@@ -178,7 +178,7 @@ impl Lives {
         LifeLimits {
             claimed: after(CLAIMED),
             stated: after(STATED),
-            answered: after(if self.raises == 0 { ANSWERED_AT_FIRST } else { ANSWERED }),
+            answered: after(if self.raises <= MODEST_RAISES { ANSWERED_AT_FIRST } else { ANSWERED }),
             next: if self.raises < MODEST_RAISES { 0 } else { after(TAKEN) },
             born: self.born,
         }
@@ -398,6 +398,20 @@ mod tests {
         assert_eq!(lives.abandon_unbelieved(now, BORN), None);
         lives.compare_clocks(now, 2, BORN, Some(BORN));
         assert_eq!(lives.limits(now).claimed, BORN + CLAIMED);
+    }
+
+    #[test]
+    fn a_node_exceeds_the_life_of_its_former_process_after_any_number_of_other_claims() {
+        let former = BORN + TAKEN;
+        let now = Duration::from_secs(1);
+        let mut lives = Lives::new(BORN + 1);
+        let mut own = BORN + 1;
+        for _ in 0..=MODEST_RAISES {
+            assert!(lives.limits(now).above(former) > Some(former));
+            own = lives.limits(now).above(own + 1).unwrap();
+            lives.raised();
+        }
+        assert!(own > former);
     }
 
     #[test]
