@@ -135,12 +135,6 @@ fn refuses_others(net: &Net, history: &History, seed: usize) -> bool {
     history.exempts(Exemption::SeedClockIsBehind, net.clock_offset(seed) < -HOUR_MILLIS)
 }
 
-/// Whether two nodes are both far behind, so that the one with the earlier clock has nothing to correct it by.
-fn have_no_right_clock(net: &Net, history: &History, nodes: [usize; 2]) -> bool {
-    let [one, other] = nodes.map(|node| net.clock_offset(node));
-    history.exempts(Exemption::SeedClockIsBehind, one.max(other) < -HOUR_MILLIS && (one - other).abs() > HOUR_MILLIS)
-}
-
 fn everyone(net: &Net) -> Vec<(usize, Nid)> {
     (0..net.len()).map(|node| (node, net.addr(node).nid())).collect()
 }
@@ -175,7 +169,6 @@ pub(super) fn views<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
                     let missed = up && !held && (known.contains(other) || *other == node);
                     if missed
                         && !may_have_merged(net, history, node)
-                        && !have_no_right_clock(net, history, [node, *other])
                         && (gid == "all"
                             || *other == node
                             || !history.exempts(Exemption::MemberLies, has_left_by_a_lie(net, *other)))
