@@ -7,7 +7,8 @@
 //! newcomer <-- empty page --- seed   the seed has the views
 //! ```
 //!
-//! A seed outside a group may know none of its edits. It makes the view only after it has asked the newcomer, so no call finds a part of it.
+//! A seed outside a group may know none of its edits. It makes the view only after it has asked the newcomer, so no call finds only
+//! a part of it.
 
 use super::{layer::Layer, layers::Side, machine::Rosters};
 use crate::{
