@@ -9,10 +9,7 @@ use super::{
     snapshot::Snapshot,
     stamp::Stamp,
 };
-use crate::{
-    group::Groups,
-    identity::Nid,
-};
+use crate::{group::Groups, identity::Nid};
 
 impl Roster {
     /// Returns the private edits that a node without a view copies: all of them if the group was only put locally, and otherwise those
