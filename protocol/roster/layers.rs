@@ -44,6 +44,7 @@ pub(super) struct Roster {
     deleted_at: Option<UnixMicros>,
     pub private: Layer,
     /// Whether the shared layer counts here. It does not if the group was put locally, and the layer edits another set of that name.
+    /// A public layer counts on every node, because a cluster has only one group of its name.
     pub follows: bool,
     /// The base from which the view was made.
     pub shown: Option<Stamp>,
@@ -135,6 +136,7 @@ impl Roster {
     pub(super) fn settle(&mut self, me: &Nid, declarations: &Declarations) {
         self.follows = self.private.put().is_none_or(|put| {
             self.gid.is_all()
+                || self.shared.is_public
                 || self.shared.mentions(me)
                 || declarations.naming(&self.gid, me).is_some()
                 || self.shared.local_sets.contains(&put.set.digest())
@@ -173,9 +175,10 @@ impl Roster {
     /// Returns the seat that an operator has given a node.
     pub(super) fn assigned_seat(&self, nid: &Nid) -> Option<Seat> {
         let base = self.base();
+        let put = base.and_then(Base::set).and_then(|set| set.seat_of(nid));
         match self.mark(nid) {
-            Some(mark) if base.is_none_or(|base| base.stamp < mark.stamp) => mark.seat.clone(),
-            _ => base?.set()?.seat_of(nid),
+            Some(mark) if base.is_none_or(|base| base.stamp < mark.stamp) => Some(mark.seat.clone()?.under_put(put)),
+            _ => put,
         }
     }
 

@@ -22,9 +22,10 @@ pub(super) const MAX_ROSTERS: usize = 2 * MAX_GROUPS;
 const MAX_UNJUDGED_REMOVALS: usize = 262_144;
 
 impl Rosters {
-    /// Returns how many rosters there are, and their bound.
+    /// Returns how many rosters there are, and their bound. That exceeds the bound on groups, because the roster of a view has to stay.
     pub fn fill(&self) -> (usize, usize) {
-        (self.rosters.len(), self.bounds.or(Bounded::Rosters, MAX_ROSTERS))
+        let most_groups = self.bounds.or(Bounded::Groups, MAX_GROUPS);
+        (self.rosters.len(), self.bounds.or(Bounded::Rosters, MAX_ROSTERS).max(most_groups + 1))
     }
 
     /// Returns how often rosters or removals were forgotten for lack of room.
@@ -47,7 +48,7 @@ impl Rosters {
         let Some(roster) = self.rosters.get_mut(gid) else { return };
         let followed = roster.follows;
         roster.settle(&self.me, &self.declarations);
-        roster.tie_to_shared_layer(&self.me, &self.declarations);
+        roster.share_retirements();
         if !roster.shared().is_public
             && !roster.shared().is_empty()
             && self.declarations.naming(gid, &self.me).is_some()
@@ -102,7 +103,11 @@ impl Rosters {
         match (groups.has(gid), has_new_base) {
             (false, _) if !is_member => {}
             (true, true) if is_deleted && !is_member => {
+                let was_full = groups.is_full();
                 self.last_deleted = self.hide(gid, groups).map(|view| (gid.clone(), view));
+                if was_full {
+                    self.show_refused(groups);
+                }
             }
             (false, _) | (true, true) => {
                 if let Err(why) = self.show(gid, groups) {
@@ -113,6 +118,14 @@ impl Rosters {
         }
         self.update_tenure(gid, groups);
         self.update_era(gid, groups);
+    }
+
+    /// Gives the room of a deleted view to a group that has this node as a member, and that had none.
+    fn show_refused(&mut self, groups: &mut Groups) {
+        let mut unshown = self.rosters.values().filter(|roster| !groups.has(&roster.gid));
+        if let Some(roster) = unshown.find(|roster| roster.lists(&self.me, &self.declarations)) {
+            self.refresh(&roster.gid.clone(), Vec::new(), groups);
+        }
     }
 
     /// Drops a view, and returns it.
