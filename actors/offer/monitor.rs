@@ -293,7 +293,7 @@ impl Watch {
             self.seen = endings.map(|endings| endings.count());
             let mut is_told = is_listed || self.is_open(&channel);
             if !is_told {
-                (channel, unanswered) = match self.ask_whether_it_runs().await {
+                (channel, unanswered) = match self.ask_whether_it_runs(is_member).await {
                     Finding::Runs(channel) => (channel, 0),
                     Finding::Absent => return Down::Absent,
                     Finding::Unknown => (Channel::None, unanswered + 1),
@@ -335,7 +335,7 @@ impl Watch {
     }
 
     /// Asks the node whether it has the actor.
-    async fn ask_whether_it_runs(&mut self) -> Finding {
+    async fn ask_whether_it_runs(&mut self, is_member: bool) -> Finding {
         let Some(interest) = &mut self.interest else { return self.look_up_route().await };
         match interest.inquire().await {
             Inquiry::Registered(epoch) => Finding::Runs(Channel::Notice(epoch)),
@@ -344,6 +344,8 @@ impl Watch {
                 self.to.note_end(&self.caller.wiring().traffic);
                 Finding::Absent
             }
+            // whoever hears of the end of a member's actor must not find that member in the views
+            Inquiry::NodeEnded if is_member => Finding::Unknown,
             Inquiry::NodeEnded => Finding::Absent,
             Inquiry::Silent => Finding::Unknown,
             Inquiry::Unsupported => {

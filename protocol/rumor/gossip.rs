@@ -287,8 +287,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Request::Compare { hash, .. } if hash == self.hash(turn.now) => Answer::Same,
             Request::Compare { after, buckets, .. } => {
                 let since = self.arriving_since(turn.now);
-                let mut heads = self.ledger.heads_unlike(&buckets, self.config.page.max(1));
-                heads.retain(|head| !self.store.is_arriving(&head.stream.rumor(head.position.sequence), since));
+                // a rumor that is held shows its head by itself, once its arcs have had their time
+                let is_gone = |id: &Id<P>| self.store.get(id).is_none();
+                let heads = self.ledger.heads_unlike(&buckets, is_gone, self.config.page.max(1));
                 Answer::Differs(Page { heads, ..self.store.page(after, self.config.page, since) })
             }
         };

@@ -226,7 +226,7 @@ pub struct Page<P> {
     /// The last id of the page, if the list continues after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<Id<P>>,
-    /// The heads in the buckets in which the two nodes differ.
+    /// The heads in the buckets in which the two nodes differ, unless this node holds their last rumors.
     #[serde(default = "Vec::new", skip_serializing_if = "Vec::is_empty")]
     pub heads: Vec<Head<P>>,
 }

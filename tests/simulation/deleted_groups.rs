@@ -87,7 +87,7 @@ fn requests_and_timers_of_a_deleted_group_do_not_reach_its_replacement() {
             // the first rumor waits for the clock of the other node
             let _ = node.group("g").gossip().send((), &Remote::new("counter", "read")).await.unwrap();
             // the other node answers only after its group has been replaced
-            net.set_link_latency(0, 1, Latency::Constant(2_000));
+            net.set_link_latency(0, 1, Latency::Constant(1_000));
             let sender = node.clone();
             let waiting = actix_web::rt::spawn(async move { gossip_count(&sender, "g").await });
             net.advance(ms(100)).await;
@@ -100,11 +100,11 @@ fn requests_and_timers_of_a_deleted_group_do_not_reach_its_replacement() {
             assert_eq!((reply.values.len(), reply.errors.len()), (2, 0), "{reply:?}");
             net.advance(ms(2_000)).await;
             assert_eq!((count(&node).await, count(&other).await), (Value::from(2), Value::from(2)));
-            // one timer runs, not one for each put
+            // one timer runs, not one for each put, and it slows down to every fourth tick
             let before = other.status().counts().await.unwrap();
             net.advance(ms(20_000)).await;
             let asked = other.status().counts().await.unwrap() - before;
-            assert!((15..=30).contains(&asked), "{asked} requests in twenty ticks");
+            assert!((5..=8).contains(&asked), "{asked} requests in twenty ticks");
         })
         .unwrap();
 }

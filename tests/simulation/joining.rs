@@ -113,6 +113,7 @@ fn newcomers_that_wait_for_a_slow_seed_do_not_refuse_each_other() {
 #[test]
 fn a_gossiped_stop_does_not_stop_a_node_that_enters_later() {
     in_virtual_time(async |network| {
+        let began = Instant::now();
         // the sender is not a member: it holds the message and does not perform it
         let sender = network.start(&at(1), None);
         let members: Vec<NodeAddr> = (2..=4).map(at).collect();
@@ -125,7 +126,9 @@ fn a_gossiped_stop_does_not_stop_a_node_that_enters_later() {
         for member in &members {
             network.crash(member);
         }
-        let newcomer = network.start(&at(5), None);
+        // a life is also the time of day at the start, in milliseconds
+        tokio::time::sleep_until(began + Duration::from_secs(10)).await;
+        let newcomer = network.start_life(&at(5), 10_001, membership::Settings::default());
         newcomer.groups().put("club", [at(1), at(5)]).await.unwrap();
         sender.groups().put("club", [at(5)]).await.unwrap();
         // it has compared with the sender, and holds the message without performing it

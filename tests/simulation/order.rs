@@ -211,7 +211,8 @@ fn a_member_that_drains_performs_the_rumors_that_wait_for_an_earlier_one() {
     with_sinks(Simulation::new(7), 2, async |net, sinks| {
         // an untyped rumor does not wait in the same outbox
         let group = net.node(0).group(net.group());
-        let send = async move { group.gossip().send((Note(0, Vec::new()),), &Remote::new("sink", "note")).await };
+        let send =
+            async move { group.gossip().send((Note(0, Vec::new()),), &chinwag::Remote::new("sink", "note")).await };
         net.set_loss(0.999).unwrap();
         let _lost = tokio::task::spawn_local(send);
         net.advance(Duration::from_millis(10)).await;

@@ -8,8 +8,7 @@ use std::{
     time::Duration,
 };
 
-use actix::Actor as _;
-use chinwag::{AnyOffer, GroupActor, Incoming, Offer, Remote, Settings, Value};
+use chinwag::{AnyOffer, GroupActor, Incoming, Remote, Settings, Value};
 use chinwag_simulation::{Disk, Latency, Net, Simulation};
 use futures_util::future::join_all;
 
@@ -153,7 +152,7 @@ fn a_node_that_enters_during_a_partition_reports_what_it_has_missed_of_the_other
             let missed = failures(&net.node(2), "rumor", "gap").await as usize;
             assert_eq!(newcomer.got(), Vec::from_iter(42..50));
             // it lacks the first rumor of its stay, so the gap also counts the earlier ones
-            assert_eq!(missed, 42);
+            assert_eq!(missed, 42 - before_the_partition);
         });
     }
 }

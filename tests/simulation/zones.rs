@@ -25,7 +25,7 @@ fn zones(count: usize) -> Zones {
 }
 
 fn in_zones(count: usize) -> Simulation {
-    Simulation::realistic(crate::support::number("TMPSEED", 1)).zones(zones(count))
+    Simulation::realistic(1).zones(zones(count))
 }
 
 fn sinks(net: &Net, from: usize) -> GroupActor<Note> {
@@ -253,7 +253,6 @@ fn a_zone_that_is_cut_off_gets_rumors_through_the_third_one() {
         cut_two_zones(net);
         stream(messages).await;
         let cut = stream(2 * messages).await;
-        eprintln!("TMP {cut:?} {healthy:?}");
         assert!(cut <= 2 * healthy, "{cut:?} through the third zone, and {healthy:?} directly");
         for message in (0..sized(2, 10)).map(|number| number.to_string()) {
             net.advance(2 * SECOND).await;

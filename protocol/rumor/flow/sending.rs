@@ -92,12 +92,17 @@ impl<P: PeerId, W> OriginState<P, W> {
             return Some(Output::Ask { to, question: Question::Clock });
         }
         let (to, mark) = self.questions.pop_front()?;
+        self.note_mark(context, mark);
+        Some(Output::Ask { to, question: Question::Progress { mark, heads: self.marked.1.clone() } })
+    }
+
+    /// Keeps the heads of the own streams as they are when a mark is first used.
+    fn note_mark<M: Content>(&mut self, context: &Context<'_, P, M, impl Host<P, W>>, mark: u64) {
         if self.marked.0 != mark {
             let retained = context.host.clock(context.now).saturating_sub(context.gossip.config.retained_age);
-            self.marked =
-                (mark, context.gossip.ledger.open_heads().filter(|head| head.position.stamp >= retained).collect());
+            let heads = context.gossip.ledger.open_heads().filter(|head| head.position.stamp >= retained);
+            self.marked = (mark, heads.collect());
         }
-        Some(Output::Ask { to, question: Question::Progress { mark, heads: self.marked.1.clone() } })
     }
 
     fn next_to_start<M: Content>(&mut self, context: &Context<'_, P, M, impl Host<P, W>>) -> Option<W> {
@@ -117,6 +122,10 @@ impl<P: PeerId, W> OriginState<P, W> {
         // a node that stops has no time for a slow member, which gets the last rumors from the others
         let is_due = self.waiting.front()?.due.is_some_and(|due| due <= *now) || host.is_stopping();
         let is_admitted = (self.window.admits(*now, &gossip.config, members) && has_read_clocks) || is_due;
+        // a question about the next rumor would often overtake it
+        if let Some(mark) = self.window.mark() {
+            self.note_mark(context, mark);
+        }
         if !is_admitted || self.window.waits_for_itself(*now, host.own_progress(), host.stall_time()) {
             return None;
         }

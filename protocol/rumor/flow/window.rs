@@ -181,6 +181,11 @@ impl<P: Copy + Ord> Window<P> {
         self.own.is_some_and(|(_, since)| now.saturating_sub(since) < stall_time)
     }
 
+    /// Returns the number of own rumors that members are being asked about, if they are.
+    pub(super) fn mark(&self) -> Option<u64> {
+        self.round.as_ref().map(|round| round.mark)
+    }
+
     /// Returns whether members are being asked.
     pub fn is_asking(&self) -> bool {
         self.round.is_some()

@@ -62,8 +62,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let Some((held, arc)) = self.store.get_mut(id).zip(own) else { return };
         let slow_until = crossing.map_or(Micros::MIN, |time| micros(now + time));
         held.served = Some(Served { arc_start: arc.first, arc_end: arc.last, is_first, slow_until });
-        let age = held.age(micros(now));
-        self.note_hop(now, id, age);
+        if held.size.wire >= LONG_PUSH {
+            // the age leaves out the time in transit
+            let took = Duration::from_micros(turn.view.clock(now).get().saturating_sub(held.stamp.get()));
+            self.note_hop(now, id, took);
+        }
     }
 
     /// Notes how long a rumor has taken for one hop or several. A long one gets the time for some more of these, because a member cannot

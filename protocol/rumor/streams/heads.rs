@@ -1,13 +1,13 @@
 //! How two nodes find the heads in which they differ.
 //!
-//! The asker sorts its streams into buckets by their names, and sends the sum of the hashes in each. The answer has all heads of the
+//! The asker sorts its streams into buckets by their names, and sends the sum of the hashes in each. The answer has the heads of the
 //! buckets that differ. With n streams there are about √n / 2 buckets, so both messages stay small.
 
 use super::{
     position::{Head, StreamId},
     table::{Ledger, hash_of_head, hash_of_stream},
 };
-use crate::peer_id::PeerId;
+use crate::{peer_id::PeerId, rumor::Id};
 
 fn bucket_of<P: PeerId>(stream: StreamId<P>, buckets: usize) -> usize {
     (hash_of_stream(stream) % buckets as u64) as usize
@@ -39,15 +39,21 @@ impl<P: PeerId> Ledger<P> {
         sums
     }
 
-    /// Returns the heads in the buckets in which a peer has other sums, up to a limit. Whole buckets come first, so that the next
-    /// comparison gets further.
-    pub(in crate::rumor) fn heads_unlike(&self, of_peer: &[u64], limit: usize) -> Vec<Head<P>> {
+    /// Returns the heads in the buckets in which a peer has other sums, if their last rumor `is_gone`, up to a limit. Whole buckets come
+    /// first, so that the next comparison gets further.
+    pub(in crate::rumor) fn heads_unlike(
+        &self,
+        of_peer: &[u64],
+        is_gone: impl Fn(&Id<P>) -> bool,
+        limit: usize,
+    ) -> Vec<Head<P>> {
         let of_peer = if of_peer.is_empty() { &[0] } else { of_peer };
         let own = self.sums(of_peer.len());
         if own == of_peer {
             return Vec::new();
         }
-        let in_buckets = self.streams.keys().map(|stream| (bucket_of(*stream, own.len()), *stream));
+        let gone = self.streams.iter().filter(|(stream, record)| is_gone(&stream.rumor(record.head.sequence)));
+        let in_buckets = gone.map(|(stream, _)| (bucket_of(*stream, own.len()), *stream));
         let mut differing = Vec::from_iter(in_buckets.filter(|(bucket, _)| own[*bucket] != of_peer[*bucket]));
         if differing.len() > limit {
             differing.sort_unstable();

@@ -21,7 +21,7 @@
 //! 4. *The cursor* moves only forward: by a run, by a skip of what is not owed, or by a gap. It outlasts stays. Nothing behind it runs.
 //! 5. *A hole* whose last stamp is below the stay's is skipped at once. Any other one holds up its stream until it is filled or
 //!    [given up](super::flow), which reports a gap.
-//! 6. *Comparisons carry the heads* (`heads.rs`), whether or not anybody holds their rumors. They show the hole at the end of a stream.
+//! 6. *Comparisons carry the heads* (`heads.rs`) whose rumors are no longer held. They show the hole at the end of a stream.
 //! 7. *The cursor is stored before a rumor begins* (`storing.rs`). After a crash, the messages that had begun are a gap. Those that still
 //!    waited lie after the stored cursor, so the next process fetches them.
 //! 8. *A full table* drops the stream with the lowest stamp, and raises a floor above it (`table.rs`). Nothing below the floor runs in a
