@@ -7,7 +7,9 @@ use std::time::Duration;
 use chinwag_protocol::assumptions::Record;
 
 use super::history::History;
-use crate::{Net, Skew, records::assumptions::Assumptions, workloads::lies::was_lied_about};
+use crate::{
+    Net, Skew, edits::chronicle::Chronicle, records::assumptions::Assumptions, workloads::lies::was_lied_about,
+};
 
 /// Returns whether one of some records can have overflowed by some time, in a life that a node remembered then.
 pub(super) fn has_overflowed(net: &Net, node: usize, records: &[Record], by: Duration) -> bool {
@@ -34,4 +36,10 @@ pub(super) fn has_wrong_clock(net: &Net, by: Duration) -> bool {
 pub(super) fn may_be_misjudged(net: &Net, history: &History, first: Duration, second: Duration) -> bool {
     let has_spread = history.watched && net.timeline().spread(first, first) <= second;
     has_wrong_clock(net, second) && !has_spread
+}
+
+/// Returns the same for a rumor that an origin has `sent` after a node has `entered`. What an earlier process of the origin has heard
+/// does not count.
+pub(super) fn may_look_earlier(net: &Net, history: &History, entered: Duration, origin: usize, sent: Duration) -> bool {
+    may_be_misjudged(net, history, entered.max(net.state::<Chronicle>().last_start(origin, sent)), sent)
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use chinwag_protocol::assumptions::Record;
 
 use super::{
-    assumptions::{has_overflowed, may_be_misjudged},
+    assumptions::{has_overflowed, may_look_earlier},
     stays::Stays,
 };
 use crate::{
@@ -57,7 +57,7 @@ pub(super) fn excuse_of_gap(
         Some(_) if has_overflowed(net, node, &[Record::Origins, Record::DeletedGroups], gap.at) => {
             Ok(Exemption::RecordIsFull)
         }
-        Some(_) if may_be_misjudged(net, history, net.remembers_since(node), entry.start) => {
+        Some(_) if may_look_earlier(net, history, net.remembers_since(node), entry.process.0, entry.start) => {
             Ok(Exemption::WrongClockJudged)
         }
         Some(_) if was_lied_about(net, entry.process.0, time) => Ok(Exemption::MemberLies),

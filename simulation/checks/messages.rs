@@ -7,7 +7,7 @@ use std::{
 
 use chinwag_protocol::call::DEFAULT_DEADLINE;
 
-use super::{assumptions::may_be_misjudged, future::CheckFuture, gaps::remembered_gaps, reports::use_up, stays::Stays};
+use super::{assumptions::may_look_earlier, future::CheckFuture, gaps::remembered_gaps, reports::use_up, stays::Stays};
 use crate::{
     Net,
     checks::{
@@ -184,7 +184,7 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
                         return false;
                     }
                     let entered = stays.since(node).unwrap_or(Duration::MAX);
-                    let is_newcomer = !entered.is_zero();
+                    let is_newcomer = !entered.is_zero() || net.remembers(node) > 0;
                     let is_later = |other: &&Told| {
                         other.node == told.node && other.life == told.life && other.service == told.service
                     };
@@ -204,7 +204,7 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
                         )
                         && !history.exempts(
                             Exemption::WrongClockJudged,
-                            is_newcomer && may_be_misjudged(net, history, entered, told.at),
+                            is_newcomer && may_look_earlier(net, history, entered, told.node, told.at),
                         )
                 });
                 if !without.is_empty()

@@ -9,7 +9,7 @@ use std::{
 use chinwag_protocol::{bounds::Bounded, identity::Gid};
 
 use super::{
-    assumptions::{has_wrong_clock, may_be_misjudged},
+    assumptions::{has_wrong_clock, may_be_misjudged, may_look_earlier},
     future::CheckFuture,
     reports::Reports,
     stays::Stays,
@@ -264,8 +264,10 @@ impl RumorAudit<'_> {
             || self.fellows(node, first).any(|other| self.held[other].contains(&entry.number));
         history.exempts(Exemption::HoldersHaveEnded, !is_held && !self.is_number_known(node, entry))
             || history.exempts(Exemption::BelowFloor, is_forgotten(net, history, entry))
-            || history
-                .exempts(Exemption::WrongClockJudged, may_be_misjudged(net, history, self.entered[node], entry.start))
+            || history.exempts(
+                Exemption::WrongClockJudged,
+                may_look_earlier(net, history, self.entered[node], sender, entry.start),
+            )
     }
 
     /// Whether a living member has run a rumor, or a later one of its stream.

@@ -137,6 +137,12 @@ impl Chronicle {
         self.has(time, |what| matches!(what, Occurrence::Fault { fault, lasts: true } if *fault == Fault::Pause(node)))
     }
 
+    /// Returns when the process of a node has started that ran at some time.
+    pub(crate) fn last_start(&self, node: usize, by: Duration) -> Duration {
+        let is_start = |what: &Occurrence| matches!(what, Occurrence::Start { node: started, .. } if *started == node);
+        self.0.borrow().iter().rfind(|(at, what)| *at <= by && is_start(what)).map_or(Duration::ZERO, |(at, _)| *at)
+    }
+
     /// Whether a node was killed during a time.
     pub(crate) fn has_crashed(&self, node: usize, time: Range<Duration>) -> bool {
         self.has(time, |what| matches!(what, Occurrence::End { node: ended, is_clean: false } if *ended == node))

@@ -178,7 +178,7 @@ impl<P: PeerId, W> Flow<P, W> {
             }
             match search.poll(context, stream) {
                 SearchStep::Wait => {}
-                SearchStep::GiveUp => context.gossip.order.give_up(stream, search.hole.end),
+                SearchStep::GiveUp => give_up(context, stream, search),
                 SearchStep::Ask(peers) => {
                     asking += 1;
                     let question = Question::Holds { stream, sequences: search.hole.first..=search.hole.end.sequence };
@@ -203,7 +203,7 @@ impl<P: PeerId, W> Flow<P, W> {
             self.outputs.extend(sequences.iter().map(|held| Output::Fetch { holder, stream, sequences: held.clone() }));
         }
         if search.answered(context, &reply) {
-            context.gossip.order.give_up(stream, search.hole.end);
+            give_up(context, stream, search);
             self.searches.remove(&stream);
         }
     }
@@ -243,6 +243,17 @@ impl<P: PeerId, W> Flow<P, W> {
         }
         self.timer = Some(now + after);
         Some(Output::Timer(after))
+    }
+}
+
+/// Stops waiting for the rumors of a search. A node that stops leaves that to its next process, whose program can hear of the gap.
+fn give_up<P: PeerId, M: Content, W>(
+    context: &mut Context<'_, P, M, impl Host<P, W>>,
+    stream: StreamId<P>,
+    search: &Search,
+) {
+    if !(context.host.is_stopping() && context.gossip.ledger.is_stored()) {
+        context.gossip.order.give_up(stream, search.hole.end);
     }
 }
 

@@ -155,6 +155,10 @@ impl<P: PeerId> Ledger<P> {
         ledger
     }
 
+    pub(in crate::rumor) const fn is_stored(&self) -> bool {
+        self.journal.is_some()
+    }
+
     pub(super) fn note_change(&mut self, stream: StreamId<P>) {
         if let Some(journal) = &mut self.journal {
             journal.changed.insert(stream);
