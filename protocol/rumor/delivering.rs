@@ -135,10 +135,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Returns whether this node has yet to decide on a rumor. It may be one that it will skip.
     pub(super) fn is_new(&self, id: &Id<P>) -> bool {
+        // a liar can use one token for rumors with and without a stream
+        if self.ledger.streamless.contains(id) {
+            return false;
+        }
         match id.place().and_then(|(stream, sequence)| Some((self.ledger.cursor(stream)?, sequence))) {
             Some((cursor, sequence)) => sequence > cursor.sequence && !self.is_waiting(id),
             None if id.place().is_some_and(|(_, sequence)| sequence == 0) => false,
-            None => !self.ledger.streamless.contains(id) && self.store.get(id).is_none(),
+            None => self.store.get(id).is_none(),
         }
     }
 

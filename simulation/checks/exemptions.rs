@@ -16,6 +16,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/nodes.md`: "Two clusters merge in only three cases"
     ClustersMayHaveMerged,
+    /// A newcomer's former cluster and its seed have each put a set of their own under the group's name, and have both let it in.
+    ///
+    /// `docs/groups.md`: "It copies only that one view"
+    OtherSetWasCopied,
     /// The nodes between these two have ended before they can have introduced them to each other.
     ///
     /// `docs/semantics.md`: "Each node has its own view of every group"

@@ -324,6 +324,10 @@ pub(super) fn joins<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
                             && !may_have_merged(net, history, one)
                             && !history
                                 .exempts(Exemption::OverlayMayBeCut, history.overlay_may_separate(net, through, other))
+                            && !history.exempts(
+                                Exemption::OtherSetWasCopied,
+                                gid != "all" && one == node && history.has_changed_cluster(net, node),
+                            )
                         {
                             return Some(format!(
                                 "in {gid}, node {one} misses node {two}; node {node} joined through node {through}"

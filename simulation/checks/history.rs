@@ -436,6 +436,11 @@ impl History {
         self.clusters.get(slot).copied().unwrap_or_default()
     }
 
+    /// Whether a node has joined through a seed of another cluster than the one in which its address was at the start.
+    pub(crate) fn has_changed_cluster(&self, net: &Net, node: usize) -> bool {
+        self.clusters.get(node).is_some_and(|cluster| *cluster != self.begun(net, node))
+    }
+
     /// The cluster in which a node's address was at the start, or the one that it was merged into.
     fn cluster_of_address(&self, node: usize) -> usize {
         let cluster = self.clusters.get(node).copied().unwrap_or_default();

@@ -137,7 +137,7 @@ impl<'a> Stays<'a> {
         let first = self.views(node).iter().rev().take_while(is_listed).last()?;
         // a view from before the edit does not show when the node has heard of it
         let heard = if first.at >= meant { first.at } else { self.known_by(meant) };
-        // the node asks its sponsor before it answers the call that adds it
+        // the node stores its entry before it answers the call that adds it
         let adding = net.state::<Chronicle>().admissions(node).into_iter().find(|call| call.contains(&heard));
         let timeline = net.timeline();
         // a node that is paused meanwhile asks when it goes on

@@ -262,3 +262,23 @@ fn a_node_that_joins_performs_no_older_messages_in_all() {
     });
     result.unwrap();
 }
+
+#[test]
+fn nodes_that_have_never_met_run_the_first_rumor_of_a_local_put_with_clocks_a_minute_apart() {
+    for offsets in [[0, 60_000, -60_000], [-60_000, 0, 60_000], [60_000, 0, -60_000]] {
+        let result = network(1, 3).run(|net| async move {
+            for (node, offset) in offsets.into_iter().enumerate() {
+                net.set_clock(Skew::none(node).offset(offset)).unwrap();
+                net.restart(node);
+            }
+            for node in 0..3 {
+                put(&net, node, &group("club"), &members(&net, 0..3)).await;
+            }
+            send(&net, 0, "club", "first").await;
+            for node in 0..3 {
+                until_heard(&net, node, "first").await;
+            }
+        });
+        result.unwrap();
+    }
+}

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag::{AnyOffer, GroupActor, Incoming, Remote, Settings, Value};
+use chinwag::{AnyOffer, GroupActor, Incoming, Remote, Settings, Value, membership::Event};
 use chinwag_simulation::{Disk, Latency, Net, Simulation};
 use futures_util::future::join_all;
 
@@ -527,5 +527,44 @@ fn rumors_wait_in_order_while_a_program_refuses_them() {
         is_up.store(true, Ordering::SeqCst);
         send(30..31).await;
         assert!(net.until(SECOND, |_| has((0..20).chain([30]).collect())).await, "{got:?}");
+    });
+}
+
+#[test]
+fn a_crash_makes_a_gap_of_the_rumor_that_ran_and_loses_none_that_waited_for_an_actor() {
+    with_sinks(with_disks(2), 2, async |net, sinks| {
+        let absent = Sink::default();
+        net.node(1).offer(absent.offer("absent")).await.unwrap();
+        net.advance(SECOND).await;
+        net.node(1).withdraw("absent").await.unwrap();
+        sinks[1].pause(30_000);
+        send(&net, 0, "note", 0).await;
+        for number in 0..10 {
+            let group = net.node(0).group(net.group());
+            drop(group.gossip().send((Note(number, Vec::new()),), &Remote::new("absent", "note")).await.unwrap());
+        }
+        net.crash(1);
+        let next = Sink::default();
+        restart(&net, 1, &next).await;
+        let mut events = net.node(1).events().await.unwrap();
+        let gap = loop {
+            if let Event::Gap { service, missed, .. } = events.next().await.unwrap() {
+                break (service.to_string(), missed);
+            }
+        };
+        assert_eq!(gap, ("sink".to_owned(), 1));
+        net.advance(2 * MINUTE).await;
+        net.node(1).offer(absent.offer("absent")).await.unwrap();
+        assert!(net.until(SECOND, |_| absent.has_all(10)).await, "{:?}", absent.got());
+        assert_eq!((next.count(), failures(&net.node(1), "rumor", "gap").await), (0, 1));
+    });
+}
+
+#[test]
+fn a_rumor_for_a_method_that_a_present_actor_lacks_is_missing_at_once() {
+    with_sinks(Simulation::new(1), 2, async |net, sinks| {
+        send(&net, 0, "unknown", 0).await;
+        send(&net, 0, "note", 0).await;
+        assert_eq!((failures(&net.node(1), "rumor", "missing").await, sinks[1].count()), (1, 1));
     });
 }

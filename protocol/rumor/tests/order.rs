@@ -102,6 +102,14 @@ fn ids_without_a_stream_expire_and_a_dropped_one_does_not_run_again() {
 }
 
 #[test]
+fn a_rumor_without_a_stream_is_new_once_although_its_token_names_one() {
+    let (mut driver, mut member) = (Driver::of(1), node(0));
+    driver.push_all(&mut member, &[1]);
+    let push = Request::Push(Rumor { previous: None, ..rumor(STREAM.rumor(5), 1) });
+    assert_eq!([(); 2].map(|()| driver.ask(&mut member, 7, push.clone()).0), [Answer::Fresh, Answer::Had]);
+}
+
+#[test]
 fn a_comparison_brings_the_heads_of_rumors_that_nobody_holds() {
     let (mut driver, mut member, mut peer) = (Driver::of(2), node(0), node(1));
     for token in 1..=100 {
