@@ -47,6 +47,7 @@ pub enum Change {
 
 /// One thing that a node remembers.
 #[derive(Clone, Debug, PartialEq)]
+#[expect(clippy::large_enum_variant, reason = "entries are read and written one at a time")]
 pub(super) enum StateEntry {
     Node(NodeAddr),
     Life(u64),

@@ -121,7 +121,8 @@ fn read_stream(text: &str) -> Option<StoredStream> {
 
 fn read_sequences(text: &str) -> Option<Vec<RangeInclusive<u64>>> {
     let mut parts = text.split_ascii_whitespace();
-    let mut sequences: Vec<RangeInclusive<u64>> = vec![0..=parts.next()?.parse().ok()?];
+    let up_to_watermark: RangeInclusive<u64> = 0..=parts.next()?.parse().ok()?;
+    let mut sequences = vec![up_to_watermark];
     read_time(parts.next()?)?;
     read_time(parts.next()?)?;
     for part in parts {

@@ -116,10 +116,10 @@ fn holds_none(is_sending: bool) -> Reply {
 #[test]
 fn a_member_asks_the_origin_first_and_then_its_peers() {
     let host = FlowNode { misses_another: false };
-    let holds_all = Reply::Holds { sequences: vec![1..=3], is_sending: false };
-    let (end, _, asked) = search(&host, &holds_all, &holds_all);
+    let holds_some = Reply::Holds { sequences: vec![1..=1, 3..=3], is_sending: false };
+    let (end, _, asked) = search(&host, &holds_some, &holds_some);
     assert_eq!((end, asked), (End::Fetch { holder: ORIGIN }, vec![ORIGIN]));
-    let (end, _, asked) = search(&host, &Reply::Unable, &holds_all);
+    let (end, _, asked) = search(&host, &Reply::Unable, &holds_some);
     assert_eq!((end, asked), (End::Fetch { holder: MEMBER }, vec![ORIGIN, MEMBER]));
 }
 
