@@ -394,8 +394,8 @@ impl Inbox {
             let origin = first.message.origin;
             let client = client_of(origin, &first.message.call.service);
             self.take_turn(&mut first, client).await;
-            // while a service is down, a rumor is stored only for its own attempt
-            if first.receipt.is_none() || absence.get().is_some() {
+            // a rumor that may wait on, for a program or for a service that is down, is stored only for its own attempt
+            if first.receipt.is_none() || absence.get().is_some() || self.program_of(&first.message).is_some() {
                 self.hand_over(first, &mut pace, &absence).await;
                 continue;
             }

@@ -84,17 +84,15 @@ impl Fill {
 }
 
 /// The caches. A full one drops its oldest entries, so a healthy node fills them in time.
-const CACHES: [&str; 17] = [
+const CACHES: [&str; 15] = [
     "gossip.retained",
     "gossip.retainedBytes",
     "gossip.totalBytes",
     "gossip.deletedGroupBytes",
     "gossip.outcomes",
     "gossip.outcomeBytes",
-    "gossip.lives",
-    "gossip.earlierLives",
+    "gossip.streams",
     "gossip.opaqueIds",
-    "gossip.earlierOpaqueIds",
     "gossip.strangers",
     "membership.gone",
     "membership.addresses",

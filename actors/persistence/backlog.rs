@@ -68,6 +68,9 @@ struct BacklogRumor {
     count: usize,
     begun: Cell<usize>,
     storage: Cell<RumorStorage>,
+    /// How often it has been put at risk, and which of these times is on the disk.
+    risks: Cell<u64>,
+    written_risk: Cell<u64>,
     /// How many of its messages a crash would lose.
     at_risk: Cell<usize>,
     /// The indices of the messages that were begun, and that their service has refused.
@@ -86,6 +89,10 @@ enum RumorStorage {
 }
 
 impl BacklogRumor {
+    fn is_stored_at_risk(&self) -> bool {
+        self.storage.get() == RumorStorage::AtRisk && self.written_risk.get() == self.risks.get()
+    }
+
     fn rest(&self) -> usize {
         self.count.saturating_sub(self.begun.get())
     }
@@ -149,6 +156,8 @@ impl RumorBacklog {
             } else {
                 RumorStorage::Unstored
             }),
+            risks: Cell::new(0),
+            written_risk: Cell::new(0),
             at_risk: Cell::new(0),
             refused: RefCell::default(),
         });
@@ -254,24 +263,30 @@ impl Receipt {
     /// Stores that the rumor is being run, unless the node begins no more.
     pub(crate) async fn store(&self) {
         let Receipt { backlog, waiting, .. } = self;
-        if backlog.saving.is_closed() {
+        if backlog.saving.is_closed() || waiting.is_stored_at_risk() {
             return;
         }
         let first = match waiting.storage.replace(RumorStorage::AtRisk) {
-            RumorStorage::AtRisk => return,
-            RumorStorage::Unstored => 0,
+            // another message of the rumor has begun the write
+            RumorStorage::AtRisk => None,
+            RumorStorage::Unstored => Some(0),
             RumorStorage::InFile { first } => {
                 backlog.saving.record(|recorder| recorder.remove_rumor(waiting.number));
-                first
+                Some(first)
             }
         };
-        backlog.put_at_risk(waiting, waiting.count.saturating_sub(first));
+        if let Some(first) = first {
+            backlog.put_at_risk(waiting, waiting.count.saturating_sub(first));
+            waiting.risks.set(waiting.risks.get() + 1);
+        }
+        let risk = waiting.risks.get();
         backlog.saving.saved().await;
+        waiting.written_risk.set(waiting.written_risk.get().max(risk));
     }
 
     /// Returns once the file says that the rumor is being run. Another rumor that finds the service down can undo that during the write.
     async fn store_until_at_risk(&self) -> Result<(), CallError> {
-        while self.waiting.storage.get() != RumorStorage::AtRisk {
+        while !self.waiting.is_stored_at_risk() {
             self.check_open()?;
             self.store().await;
         }

@@ -55,6 +55,8 @@ pub struct Gossip<P, M> {
     pub(super) calm_due: Micros,
     /// The round trips to the peers. The node can share its record; otherwise the machine creates one when it first has traffic.
     paths: Option<Arc<Paths<P>>>,
+    /// Whether the last comparison has found a difference.
+    pub(super) has_differed: bool,
     /// Whether the driver has no room for further messages to run.
     pub(super) is_full: bool,
 }
@@ -87,6 +89,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             schedule: ComparisonSchedule::default(),
             calm_due: Micros::MIN,
             paths: None,
+            has_differed: false,
             is_full: false,
         }
     }
@@ -289,7 +292,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 let since = self.arriving_since(turn.now);
                 // a rumor that is held shows its head by itself, once its arcs have had their time
                 let is_gone = |id: &Id<P>| self.store.get(id).is_none();
-                let heads = self.ledger.heads_unlike(&buckets, is_gone, self.config.page.max(1));
+                let heads = self.ledger.heads_unlike(&buckets, is_gone, self.config.page.max(1), turn.chance);
                 Answer::Differs(Page { heads, ..self.store.page(after, self.config.page, since) })
             }
         };

@@ -179,7 +179,7 @@ pub enum Request<P, M> {
         hash: u64,
         /// The id after which the requested page begins, or `None` for the first page.
         after: Option<Id<P>>,
-        /// The hashes of the sender's heads, summed up in buckets.
+        /// The hashes of the sender's heads, summed up in buckets. Without these, the answer has no heads.
         buckets: Vec<u64>,
     },
 }

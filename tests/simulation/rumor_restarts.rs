@@ -568,3 +568,31 @@ fn a_rumor_for_a_method_that_a_present_actor_lacks_is_missing_at_once() {
         assert_eq!((failures(&net.node(1), "rumor", "missing").await, sinks[1].count()), (1, 1));
     });
 }
+
+#[test]
+fn a_crash_loses_only_the_rumor_that_a_slow_program_was_running() {
+    with_sinks(with_disks(2), 2, async |net, _| {
+        let got = Arc::new(Mutex::new(Vec::new()));
+        let program = |takes: Duration| {
+            let got = got.clone();
+            let perform = move |incoming: Incoming| {
+                got.lock().unwrap().push(incoming.message.as_f64().unwrap() as usize);
+                async move {
+                    tokio::time::sleep(takes).await;
+                    Ok(Value::Null)
+                }
+            };
+            AnyOffer::from_fn("diary", ["add"], perform).of_program()
+        };
+        net.node(1).offer(program(30 * SECOND)).await.unwrap();
+        let group = net.node(0).with_deadline(Duration::from_millis(40)).group(net.group());
+        for number in 0..10 {
+            drop(group.gossip().send((number,), &Remote::new("diary", "add")).await.unwrap());
+        }
+        net.crash(1);
+        net.restart(1);
+        net.node(1).offer(program(Duration::ZERO)).await.unwrap();
+        assert!(net.until(10 * SECOND, |_| got.lock().unwrap().iter().copied().eq(0..10)).await, "{got:?}");
+        assert_eq!(failures(&net.node(1), "rumor", "gap").await, 1);
+    });
+}

@@ -77,8 +77,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.store.own(self.me).next().is_some()
     }
 
+    fn note_agreement(&mut self) {
+        self.has_differed = false;
+        self.compare_after = None;
+        self.schedule.note_agreement();
+    }
+
     /// Notes that a peer holds other rumors. That is no sign of loss outside the group, where a node holds only a few.
     fn note_difference(&mut self, turn: &mut Turn<'_, P, M>) {
+        self.has_differed = true;
         self.schedule.note_difference();
         if self.is_in_group() && !self.schedule.is_fruitless() {
             self.tick_within(turn, 0.9..1.0);
@@ -163,7 +170,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub(crate) fn request_page(&self, to: P, after: Option<Id<P>>, out: &mut Vec<Output<P, M>>) {
         let token = Token { number: self.last_request };
         let hash = self.store.hash().wrapping_add(self.ledger.digest());
-        out.push(Output::Send { token, to, request: Request::Compare { hash, after, buckets: self.ledger.buckets() } });
+        out.push(Output::Send {
+            token,
+            to,
+            request: Request::Compare { hash, after, buckets: self.ledger.buckets(self.has_differed) },
+        });
     }
 
     pub(crate) fn compared(&mut self, turn: &mut Turn<'_, P, M>, from: P, answer: Answer<P, M>) {
@@ -183,8 +194,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 // the peer was drawn from all, and may have had no link
                 let has_links = turn.has_links();
                 paths.note_round_trip(turn.now, from, sent, paths.patience(Some(from)).opening() * has_links.into());
-                self.compare_after = None;
-                self.schedule.note_agreement();
+                self.note_agreement();
             }
             _ => self.comparison_failed(turn),
         }
@@ -221,8 +231,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 self.compare(turn, from, page);
             }
             Answer::Same => {
-                self.compare_after = None;
-                self.schedule.note_agreement();
+                self.note_agreement();
             }
             _ => {}
         }

@@ -119,6 +119,10 @@ fn a_comparison_brings_the_heads_of_rumors_that_nobody_holds() {
     }
     driver.push_all(&mut peer, &[2, 3]);
     driver.now += Duration::from_mins(11);
+    let first = driver.comparison(&mut member);
+    std::assert_matches!(&first.2, Request::Compare { buckets, .. } if buckets.is_empty());
+    let (answer, _) = driver.ask(&mut peer, 0, first.2.clone());
+    driver.answer(&mut member, &first, answer);
     let compare = driver.comparison(&mut member);
     let (answer, _) = driver.ask(&mut peer, 0, compare.2.clone());
     let Answer::Differs(page) = &answer else { panic!("{answer:?}") };
