@@ -55,7 +55,7 @@ pub(super) fn restore(
         log::warn!(
             target: "chinwag::data",
             "{me} ended while it performed {} messages of gossip, which it may not have performed to the end; it does not perform \
-             them again, and reports a gap",
+             them again",
             memory.performing
         );
     }

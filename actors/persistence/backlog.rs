@@ -3,8 +3,8 @@
 //! ```text
 //! unstored --- has its turn ---> at risk --- its service has room ---> running ---> ended
 //!    |                            |   ^
-//!    |   the node stops, or       v   | has its turn again, perhaps in the next process
-//!    '-- the service is down --> in the file
+//!    |   its stay or node ends,   v   | has its turn again, perhaps in the next process
+//!    '-- or its service is down --> in the file
 //! ```
 //!
 //! After a crash, the next process fetches an unstored rumor from its peers, reports one at risk as a gap, and runs one in the file. A
@@ -200,6 +200,15 @@ impl RumorBacklog {
     /// Writes the rumors into the file that have not begun, because the node stops. Returns how many have changed there.
     pub(crate) fn leave(&self) -> usize {
         self.waiting.borrow().values().filter(|rumor| self.put_in_file(rumor)).count()
+    }
+
+    /// Writes the rumors of a group into the file that have yet to have their turn.
+    pub(crate) fn save_unstored(&self, gid: &Gid) {
+        for rumor in self.waiting.borrow().values() {
+            if rumor.gid == *gid && rumor.storage.get() == RumorStorage::Unstored {
+                self.put_in_file(rumor);
+            }
+        }
     }
 
     /// Writes the messages of a rumor into the file that have not run, if there are any. Returns whether that is new.

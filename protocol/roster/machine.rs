@@ -233,13 +233,6 @@ impl Rosters {
         if gid.is_all() { roster.expels(nid, &self.declarations) } else { !roster.lists(nid, &self.declarations) }
     }
 
-    /// Like [`has_removed`](Self::has_removed), for a peer that states its life. A peer that has declared the group in an earlier life
-    /// gets its rumors, because it has started again and may declare the group again.
-    pub fn withholds(&self, gid: &Gid, peer: &Nid, life: u64) -> bool {
-        self.has_removed(gid, peer)
-            && self.declarations.naming(gid, peer).is_none_or(|declaration| declaration.life >= life)
-    }
-
     /// Returns the members of a group that are not in its view, because they have failed or left.
     pub fn away(&self, gid: &Gid, groups: &Groups) -> Group {
         let mut away = Group::default();

@@ -127,7 +127,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let is_too_long = matches!(id, Id::Opaque(text) if text.len() > MAX_OPAQUE_ID);
         let can_wait = rumor.previous.is_some() && self.order.can_hold_back(&self.config);
         // a node that stops still runs the rumors that it has accepted, and so takes those that they wait for
-        let is_too_late = turn.view.is_stopping() && !rumor.message.is_news() && !self.order.is_awaited(id);
+        let is_too_late = turn.view.is_stopping() && rumor.previous.is_some() && !self.order.is_awaited(id);
         if is_too_long || is_too_late || !self.has_room(rumor.size) || (!can_wait && self.is_over_share(turn, id)) {
             self.quicken_comparisons(turn);
             return Break(Answer::Busy);

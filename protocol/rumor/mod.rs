@@ -180,6 +180,11 @@ pub trait View<P> {
         true
     }
 
+    /// Returns whether the node has yet to hear of the edits that were made before its start.
+    fn is_starting(&self) -> bool {
+        false
+    }
+
     /// Returns whether the node refuses new work, because it ends.
     fn is_stopping(&self) -> bool {
         false
@@ -234,6 +239,9 @@ impl<P, V: View<P> + ?Sized> View<P> for &V {
     }
     fn has_room_for(&self, origin: Option<P>) -> bool {
         (**self).has_room_for(origin)
+    }
+    fn is_starting(&self) -> bool {
+        (**self).is_starting()
     }
     fn is_stopping(&self) -> bool {
         (**self).is_stopping()

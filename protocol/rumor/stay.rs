@@ -27,6 +27,8 @@ pub(super) struct Stay {
     /// See [`Birth::certain`].
     certain: HybridTime,
     is_omitted_by_others: bool,
+    /// The birth of the process, if it has one.
+    process: Option<HybridTime>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +54,13 @@ impl Stay {
             Some(since) => Standing::Inside { since },
             None => Standing::Removed,
         };
-        Stay { tenure: Some(Duration::ZERO), standing, certain: HybridTime::ZERO, is_omitted_by_others: false }
+        Stay {
+            tenure: Some(Duration::ZERO),
+            standing,
+            certain: HybridTime::ZERO,
+            is_omitted_by_others: false,
+            process: None,
+        }
     }
 
     /// Returns the stamp of the stay, or `None` if the node is outside.
@@ -73,6 +81,11 @@ impl Stay {
         self.since().is_some() && !self.is_omitted_by_others
     }
 
+    /// Returns whether a former process has begun the stay.
+    pub(super) fn is_inherited(&self) -> bool {
+        self.since().is_some_and(|since| self.process.is_none_or(|process| since < process))
+    }
+
     pub(super) fn awaits_birth(&self) -> bool {
         self.standing == Standing::Unborn
     }
@@ -81,6 +94,7 @@ impl Stay {
         self.certain =
             birth.filter(|birth| birth.certain > birth.of_state).map_or(HybridTime::ZERO, |birth| birth.certain);
         self.is_omitted_by_others = matches!(tenure, Tenure::Unlisted { own_put: None, .. });
+        self.process = birth.map(|birth| birth.of_process);
         let continues = std::mem::replace(&mut self.tenure, tenure.since()) == tenure.since();
         self.standing = match (tenure, birth) {
             (Tenure::Removed, _) => Standing::Removed,

@@ -49,6 +49,14 @@ async fn tell(liar: &Node, to: &NodeAddr, method: &str, message: serde_json::Val
     sent.map_err(|why| why.kind)
 }
 
+/// Returns the token of the one stream that a node holds in a group, as any member can find it out.
+async fn token(liar: &Node, of: &Node, gid: &str) -> u64 {
+    let question = json!({"gid": gid, "from": liar.addr().to_string(), "hash": "0"});
+    let page = tell(liar, of.addr(), "compare", question).await.unwrap();
+    let held: Vec<String> = page.get("held").unwrap().clone().deserialize().unwrap();
+    held[0].split('/').nth(1).unwrap().parse().unwrap()
+}
+
 fn entry(about: &Node, life: u64, claim: &str) -> serde_json::Value {
     let peer = json!({"ip": about.addr().ip(), "port": about.addr().port()});
     json!({"peer": peer, "life": life, "turn": 0, "claim": claim, "by": about.nid().to_string()})
@@ -92,22 +100,23 @@ async fn a_farewell_in_the_name_of_a_living_node_changes_nothing() {
 async fn messages_in_the_name_of_another_node_do_not_silence_it() {
     let nodes = town(1_024).await;
     let [victim, other, liar] = &nodes[..] else { panic!("three nodes") };
-    let life = incarnation(victim, other).await.life;
-    let message = |life: u64, sequence: u64| {
+    let _ = victim.group("g").gossip().send((0,), &Remote::new("counter", "add")).await.unwrap();
+    let token = token(liar, victim, "g").await;
+    let message = |token: u64, sequence: u64| {
+        let previous = format!("{0}/0/{0}/0", sequence - 1);
         json!({
             "message": [], "remote": {"service": "status", "method": "get"}, "gid": "g",
-            "mid": format!("{}/{life}/{sequence}@g", victim.nid()),
-            "chinwag": {"hop": 1, "age": 0, "numbered": true, "quiet": true, "from": liar.addr().to_string()},
+            "mid": format!("{}/{token}/{sequence}@g", victim.nid()),
+            "chinwag": {"hop": 1, "previous": previous, "numbered": true, "quiet": true, "from": liar.addr().to_string()},
         })
     };
-    for absurd in [life + 2 * 3_600_000, 1 << 48, 1 << 53, u64::MAX] {
+    for absurd in [1 << 53, u64::MAX] {
         let answer = tell(liar, other.addr(), "recv", message(absurd, 1)).await;
         assert_eq!(answer, Err(ErrorKind::BadArgument), "{absurd}");
     }
     for to in [other, victim] {
-        for number in 1..=20 {
-            let _ = tell(liar, to.addr(), "recv", message(life, number)).await;
-            let _ = tell(liar, to.addr(), "recv", message(life + number, 1)).await;
+        for number in 2..=20 {
+            let _ = tell(liar, to.addr(), "recv", message(token, number)).await;
         }
     }
     let read = async || -> u64 {
@@ -130,28 +139,28 @@ async fn messages_in_the_name_of_another_node_do_not_silence_it() {
 async fn a_forged_message_that_arrives_first_does_not_displace_the_real_one() {
     let nodes = town(1_024).await;
     let [victim, other, liar] = &nodes[..] else { panic!("three nodes") };
-    let life = incarnation(victim, other).await.life;
     // the two enter the group without each other, with a member that does not exist
     for node in [victim, other] {
         node.groups().put("h", [node.addr().clone(), free()]).await.unwrap();
     }
     for (number, age) in [(1, 0), (2, 600_000)] {
         let _ = victim.group("h").gossip().send((1,), &Remote::new("counter", "add")).await.unwrap();
+        let token = token(liar, victim, "h").await;
+        let previous = format!("{0}/0/{0}/0", number - 1);
         let forgery = json!({
             "message": [100], "remote": {"service": "counter", "method": "add"}, "gid": "h",
-            "mid": format!("{}/{life}/{number}@h", victim.nid()), "chinwag": {"age": age, "numbered": true},
+            "mid": format!("{}/{token}/{number}@h", victim.nid()), "chinwag": {"age": age, "previous": previous, "numbered": true},
         });
         tell(liar, other.addr(), "recv", forgery).await.unwrap();
     }
     let made_up = json!({
         "message": [1_000], "remote": {"service": "counter", "method": "add"}, "gid": "h",
-        "mid": format!("{:064x}/{life}/1@h", 7), "chinwag": {"age": 600_000, "numbered": true},
+        "mid": format!("{:064x}/1/1@h", 7), "chinwag": {"age": 600_000, "numbered": true},
     });
     tell(liar, other.addr(), "recv", made_up).await.unwrap();
     other.groups().add("h", victim.addr().clone()).await.unwrap();
     let read = async || other.call(Gid::local(), "counter", "read", ()).await.unwrap().into_value();
-    // of the forgeries that claim to be older than the node's stay, only that is performed which follows a performed one
-    until("the real messages are performed, too", async || read().await == Value::from(202)).await;
+    until("the real messages are performed, too", async || read().await == Value::from(1_202)).await;
     let doubted = async || other.status().load().await.unwrap()["gossip.doubted"].held;
     until("no doubt waits for the made-up origin", async || doubted().await == 0).await;
     stop(nodes).await;

@@ -348,23 +348,26 @@ fn the_exit_code_says_whether_a_node_was_reached() {
     }
 }
 
-/// Starts two nodes. The first sends a message in `pair`, which has both, and then one in `single`. Each group numbers its own messages,
-/// so both get the id that is returned.
+/// Starts two nodes. The first sends a message in `pair`, which has both, and then gets one in `single`. Both have the id that is
+/// returned.
 pub(crate) fn one_id_in_two_groups() -> ([Process; 2], String) {
     let first = Process::start(&["--port", "0", "--control"]);
     let at = first.node.to_string();
     let second = Process::start(&["--port", "0", "--join", &at]);
-    let send = |gid: &str, members: &str| {
-        succeeds(&format!("groups put {gid} {members} --connect {at}"));
-        let sent = succeeds(&format!("gossip send {gid} status get sid --json --connect {at}"));
-        serde_json::from_str::<serde_json::Value>(&sent).unwrap()["mid"].as_str().unwrap().to_owned()
-    };
-    let mid = send("pair", &format!("{at} {}", second.node));
+    succeeds(&format!("groups put pair {at} {} --connect {at}", second.node));
+    succeeds(&format!("groups put single {at} --connect {at}"));
+    let sent = succeeds(&format!("gossip send pair status get sid --json --connect {at}"));
+    let mid = serde_json::from_str::<serde_json::Value>(&sent).unwrap()["mid"].as_str().unwrap().to_owned();
     wait_for(|| {
         let shown = succeeds(&format!("trace {mid} --connect {at}"));
         shown.contains("2 of 2 living").ok_or(shown)
     });
-    assert_eq!(send("single", &at), mid);
+    // no origin uses an id twice, but a member can
+    let copy = serde_json::json!({
+        "message": ["sid"], "remote": {"service": "status", "method": "get"}, "gid": "single",
+        "mid": format!("{mid}@single"), "chinwag": {"hop": 0, "numbered": true, "quiet": true},
+    });
+    succeeds(&format!("call local gossip recv {copy} --connect {at}"));
     ([first, second], mid)
 }
 

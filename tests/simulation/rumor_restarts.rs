@@ -596,3 +596,21 @@ fn a_crash_loses_only_the_rumor_that_a_slow_program_was_running() {
         assert_eq!(failures(&net.node(1), "rumor", "gap").await, 1);
     });
 }
+
+#[test]
+fn rumors_that_wait_when_a_stay_ends_outlast_a_crash() {
+    with_sinks(with_disks(2), 2, async |net, _| {
+        net.node(1).withdraw("sink").await.unwrap();
+        for number in 0..3 {
+            send(&net, 0, "note", number).await;
+        }
+        let groups = net.node(0).group(net.group());
+        drop(groups.groups().rem(net.group(), &net.addr(1).sid().to_string()).await.unwrap());
+        drop(groups.groups().add(net.group(), net.addr(1)).await.unwrap());
+        net.advance(SECOND).await;
+        net.crash(1);
+        let next = Sink::default();
+        restart(&net, 1, &next).await;
+        assert!(net.until(10 * SECOND, |_| next.has_all(3)).await, "{:?}", next.got());
+    });
+}

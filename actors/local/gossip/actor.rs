@@ -110,7 +110,9 @@ impl Gossip {
         let retained = group.retained_bytes();
         group.configure(&entry, &self.state.settings)?;
         group.set_full(self.state.budgets.is_inbox_full() || shared.is_full.get());
-        group.follow(tenure, &self.state);
+        if group.follow(tenure, &self.state) {
+            self.settle_stay(gid, group, &entry);
+        }
         if std::mem::take(&mut group.stopped) {
             group.input(&entry, &self.state, Input::Start, &mut outputs);
         }
@@ -137,6 +139,14 @@ impl Gossip {
         Ok((result, performed))
     }
 
+    /// Hands out what a stay that has ended still owes, and saves what waits. The next process would not fetch it.
+    fn settle_stay(&self, gid: &Gid, group: &mut GroupMachines, entry: &Entry) {
+        self.deliver(gid, group, entry);
+        if let Some(backlog) = self.shared.backlog.get() {
+            backlog.save_unstored(gid);
+        }
+    }
+
     /// Drops the state of deleted groups.
     fn delete_groups(&self, gids: &[Gid]) {
         if gids.is_empty() {
@@ -149,7 +159,7 @@ impl Gossip {
                 // the rumors that wait are still run
                 group.follow(Tenure::Removed, &self.state);
                 let entry = Entry { config: Arc::new(GroupConfig::new(gid.clone())), members: Arc::default() };
-                self.deliver(gid, group, &entry);
+                self.settle_stay(gid, group, &entry);
             }
             self.shared.delete_group(gid, &self.state);
         }

@@ -16,6 +16,7 @@ use chinwag_protocol::{
     fanout::Fanout,
     group::{Entry, Group, GroupConfig, MAX_MEMBERS},
     identity::{Gid, Nid, NodeAddr},
+    lifecycle::Phase,
     peer::{Method, Shared},
     rumor::{
         self, Answer, BroadcastError, Context, Handover, Input, Manner, Output, Request, Ring, RingView, View, flow,
@@ -160,6 +161,10 @@ impl View<Nid> for GroupView<'_> {
         self.state.budgets.has_room_in_inbox(client_of(origin, self.group, self.state.nid))
     }
 
+    fn is_starting(&self) -> bool {
+        self.stage.phase() == Phase::Starting
+    }
+
     fn is_stopping(&self) -> bool {
         self.stage.is_stopping()
     }
@@ -203,12 +208,14 @@ impl GroupMachines {
         recorder.gossip(gid, self.machine.stay(), self.machine.ledger_mut());
     }
 
-    /// Begins or ends the stay of this node as its tenure says.
-    pub(super) fn follow(&mut self, tenure: Tenure, state: &NodeState) {
-        if self.machine.follow(tenure, state.hybrid_clock.birth()) {
+    /// Begins or ends the stay of this node as its tenure says. Returns whether it has done either.
+    pub(super) fn follow(&mut self, tenure: Tenure, state: &NodeState) -> bool {
+        let has_changed = self.machine.follow(tenure, state.hybrid_clock.birth());
+        if has_changed {
             self.is_entering = self.machine.is_in_group();
             state.touch();
         }
+        has_changed
     }
 
     /// Raises the node's clock above all that it has heard of in this group.

@@ -88,7 +88,7 @@ impl LivenessObserver {
         }
         let known = membership.swim().incarnation_of(peer);
         let has_left = membership.swim().status(peer) == Some(Status::Left) && known == Some(stated.incarnation);
-        if has_left || state.rosters.borrow().withholds(gid, peer, stated.incarnation.life) {
+        if has_left || state.rosters.borrow().has_removed(gid, peer) {
             return Err(CallError::new(ErrorKind::UnknownGroup, format!("the sender is no longer a member of {gid}")));
         }
         Ok(())
