@@ -46,6 +46,13 @@ impl<P: Copy> Id<P> {
     }
 }
 
+impl<P: Copy> StreamId<P> {
+    /// Returns the id of the rumor with this sequence.
+    pub const fn rumor(self, sequence: u64) -> Id<P> {
+        Id::Numbered { origin: self.origin, token: self.token, sequence }
+    }
+}
+
 impl<P: fmt::Display> fmt::Display for Id<P> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -27,8 +27,8 @@ pub(super) struct Stay {
     /// See [`Birth::certain`].
     certain: HybridTime,
     is_omitted_by_others: bool,
-    /// The birth of the process, if it has one.
-    process: Option<HybridTime>,
+    /// Whether a former process has begun the stay.
+    is_inherited: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +59,7 @@ impl Stay {
             standing,
             certain: HybridTime::ZERO,
             is_omitted_by_others: false,
-            process: None,
+            is_inherited: since.is_some(),
         }
     }
 
@@ -81,9 +81,8 @@ impl Stay {
         self.since().is_some() && !self.is_omitted_by_others
     }
 
-    /// Returns whether a former process has begun the stay.
-    pub(super) fn is_inherited(&self) -> bool {
-        self.since().is_some_and(|since| self.process.is_none_or(|process| since < process))
+    pub(super) const fn is_inherited(&self) -> bool {
+        self.is_inherited
     }
 
     pub(super) fn awaits_birth(&self) -> bool {
@@ -94,7 +93,6 @@ impl Stay {
         self.certain =
             birth.filter(|birth| birth.certain > birth.of_state).map_or(HybridTime::ZERO, |birth| birth.certain);
         self.is_omitted_by_others = matches!(tenure, Tenure::Unlisted { own_put: None, .. });
-        self.process = birth.map(|birth| birth.of_process);
         let continues = std::mem::replace(&mut self.tenure, tenure.since()) == tenure.since();
         self.standing = match (tenure, birth) {
             (Tenure::Removed, _) => Standing::Removed,
@@ -106,6 +104,7 @@ impl Stay {
             }
             (Tenure::Listed { edit: None, .. }, Some(birth)) => Standing::Inside { since: birth.of_process },
         };
+        self.is_inherited = false;
     }
 
     /// Notes that a peer treats this node as a member, and sends it a rumor with this stamp. Returns whether that begins a stay.

@@ -2,7 +2,7 @@
 //!
 //! **A member runs each rumor of its stay once and in order, or reports a gap. It runs no rumor from before its stay.**
 //!
-//! A [clock](crate::clock) stamps each rumor and each [stay](super::stay) once. Everything afterwards compares integers.
+//! A [clock](crate::clock) stamps each rumor and each stay (`stay.rs`) once. Everything afterwards compares integers.
 //!
 //! ```text
 //!                            the stay's stamp
@@ -32,6 +32,7 @@
 //! no gaps, and a bounded cache of their ids keeps them from running twice (`streamless.rs`).
 
 mod heads;
+mod journal;
 mod order;
 mod position;
 mod storing;

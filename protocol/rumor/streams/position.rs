@@ -4,7 +4,7 @@ use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
-use crate::{clock::HybridTime, life::MOST, rumor::Id, value::Text};
+use crate::{clock::HybridTime, life::MOST, value::Text};
 
 /// The longest name of a service that a stream keeps, in bytes. The name serves only reports.
 pub const MAX_SERVICE_BYTES: usize = 256;
@@ -16,13 +16,6 @@ pub struct StreamId<P> {
     pub origin: P,
     /// A number that the origin has drawn for this stream.
     pub token: u64,
-}
-
-impl<P: Copy> StreamId<P> {
-    /// Returns the id of the rumor with this sequence.
-    pub const fn rumor(self, sequence: u64) -> Id<P> {
-        Id::Numbered { origin: self.origin, token: self.token, sequence }
-    }
 }
 
 /// The place after a rumor in its stream. The default is the place before the first one.

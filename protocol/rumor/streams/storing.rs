@@ -15,6 +15,7 @@ use std::{
 };
 
 use super::{
+    journal::Journal,
     order::Gap,
     position::{Position, StreamId},
     streamless::IdCache,
@@ -93,29 +94,6 @@ pub enum SeenChange<P> {
     },
     /// The inherited sequences are no longer needed.
     InheritanceEnded,
-}
-
-/// What the file lacks, and what has not ended.
-#[derive(Clone, Debug)]
-pub(super) struct Journal<P> {
-    changed: BTreeSet<StreamId<P>>,
-    changed_ids: BTreeSet<Id<P>>,
-    stored_floors: (HybridTime, HybridTime),
-    has_stored_inheritance: bool,
-    unfinished: BTreeMap<StreamId<P>, Unfinished>,
-    /// The messages that the former process had begun and not ended, until they are reported.
-    interrupted: BTreeMap<StreamId<P>, u64>,
-}
-
-/// The rumors of a stream that the cursor has passed, and that have not ended.
-#[derive(Clone, Debug, Default)]
-struct Unfinished {
-    /// The position before the first one that has yet to begin.
-    begun: Position,
-    /// The positions of those that have yet to begin, by sequence.
-    waiting: BTreeMap<u64, Position>,
-    /// How many messages have begun and not ended.
-    running: u64,
 }
 
 impl<P: PeerId> Ledger<P> {

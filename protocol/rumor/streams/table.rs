@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{
+    journal::Journal,
     position::{Head, MAX_SERVICE_BYTES, Position, StreamId},
-    storing::Journal,
     streamless::IdCache,
 };
 use crate::{

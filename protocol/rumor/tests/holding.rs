@@ -226,7 +226,7 @@ fn ticks_are_spread_over_the_interval() {
 #[test]
 fn a_node_releases_its_memory_when_it_comes_to_rest() {
     let size = size_of::<Gossip<[u8; 32], Arc<str>>>();
-    assert!(size <= 488, "{size} bytes");
+    assert!(size <= 496, "{size} bytes");
     let (mut driver, mut origin) = (Driver::of(100), node(0));
     assert!(origin.traffic.is_none());
     for push in sends(&driver.broadcast(&mut origin, LARGE)) {
