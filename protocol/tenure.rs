@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use crate::clock::HybridTime;
 
 /// The place of a node in one group. The time `since` the start of the node tells one tenure from the next.
@@ -23,6 +25,16 @@ pub enum Tenure {
         /// The stamp of the edit that has listed it, or `None` if its process has declared the group.
         edit: Option<HybridTime>,
     },
+}
+
+/// The last time in which a node was out of a group that it is in again. A node that was away meanwhile has heard of neither edit, so
+/// no tenure shows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Interruption {
+    /// The stamp of an edit that has left the node out. A stay with a lower stamp has ended.
+    pub removed: HybridTime,
+    /// The stamp of the edit that has listed it again, or `None` if its process has declared the group.
+    pub returned: Option<HybridTime>,
 }
 
 impl Tenure {

@@ -5,7 +5,7 @@
 //!                                                          what the method answered; quiet: null at once
 //!                                                          error: AlreadyReceived, Busy, or the method's own
 //! offer({ids, gid, from, life, turn, time[, arc]})         null
-//! pull({ids, gid, from, life, turn, time})                 {rumors: [{message, remote, …}], more}
+//! pull({ids, gid, from, life, turn, time})                 {rumors: [{message, remote, …}], more[, removed[, returned]]}
 //! compare({hash[, after][, buckets], gid, from, life, turn, time})   true, or {after, held, hashes, next, heads}
 //! ```
 //!
@@ -40,6 +40,7 @@ use crate::{
     identity::{Gid, Nid, NodeAddr},
     life::MOST,
     rumor::{Answer, Content, GossipConfig, Handover, Id, MAX_OPAQUE_ID, Request, Rumor, Size, Urgency, hexadecimal},
+    tenure::Interruption,
     value::{ConversionError, Object, Value},
     wire::{self, Limits},
 };
@@ -513,9 +514,14 @@ pub(super) fn answer_to_value(gid: &Gid, me: &NodeAddr, answer: &Answer<Nid, Sha
     match answer {
         Answer::Noted | Answer::Fresh | Answer::Had | Answer::Busy | Answer::Disbelieved(_) => Value::Null,
         Answer::Same => Value::from(true),
-        Answer::Rumors { rumors, more } => {
+        Answer::Rumors { rumors, more, interruption } => {
             let rumors: Vec<Value> = rumors.iter().map(|rumor| write_whole(gid, me, rumor)).collect();
-            Value::Object([("rumors", Value::from(rumors)), ("more", Value::from(*more))].into_iter().collect())
+            let mut fields = vec![("rumors", Value::from(rumors)), ("more", Value::from(*more))];
+            if let Some(Interruption { removed, returned }) = interruption {
+                fields.push(("removed", removed.to_string().into()));
+                fields.extend(returned.map(|returned| ("returned", returned.to_string().into())));
+            }
+            Value::Object(fields.into_iter().collect())
         }
         Answer::Differs(page) => written(page),
     }
@@ -538,7 +544,10 @@ pub(super) fn read_answer(method: Method, value: Value) -> Result<Answer<Nid, Sh
         Method::Pull => {
             let rumors = value.get("rumors").and_then(Value::as_array).ok_or_else(|| bad("it has no rumors"))?;
             let rumors = rumors.iter().flatten().map(read_whole).collect::<Result<_, CallError>>()?;
-            Answer::Rumors { rumors, more: value.get("more").and_then(Value::as_bool).unwrap_or(false) }
+            let more = value.get("more").and_then(Value::as_bool).unwrap_or(false);
+            let stamp = |name| value.get(name)?.as_str()?.parse().ok();
+            let interruption = stamp("removed").map(|removed| Interruption { removed, returned: stamp("returned") });
+            Answer::Rumors { rumors, more, interruption }
         }
         Method::Compare if value == Value::Boolean(true) => Answer::Same,
         Method::Compare => Answer::Differs(value.deserialize()?),

@@ -57,6 +57,7 @@ mod tests {
     use std::{sync::Arc, time::Duration};
 
     use super::*;
+    use crate::tenure::Interruption;
     use crate::{
         call::Rights,
         clock::HybridTime,
@@ -105,12 +106,17 @@ mod tests {
         let arguments = vec!["long".repeat(2_000).into(), Value::Undefined, f64::INFINITY.into()];
         long.message = Arc::new(crate::peer::Message::new(arguments.into(), call::Remote::new("s", "m")));
         long.size = long.message.size().unwrap();
+        let interruption = Some(Interruption { removed: HybridTime::new(u64::MAX - 1), returned: None });
         for (method, answer, is_compact) in [
             (Method::Compare, rumor::Answer::Same, false),
             (Method::Compare, rumor::Answer::Differs(page(1)), true),
             (Method::Compare, rumor::Answer::Differs(page(600)), false),
-            (Method::Pull, rumor::Answer::Rumors { rumors: vec![rumor(None); 2], more: true }, true),
-            (Method::Pull, rumor::Answer::Rumors { rumors: vec![rumor(Some(Value::Null)), long], more: true }, false),
+            (Method::Pull, rumor::Answer::Rumors { rumors: vec![rumor(None); 2], more: true, interruption }, true),
+            (
+                Method::Pull,
+                rumor::Answer::Rumors { rumors: vec![rumor(Some(Value::Null)), long], more: true, interruption },
+                false,
+            ),
         ] {
             let answer = Answer::Gossip(answer);
             let packed = answer.clone().pack(&gid, &me).unwrap();

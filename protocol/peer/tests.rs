@@ -326,7 +326,7 @@ fn answers_of_gossip_match_the_vectors() {
     answer("same", Method::Compare, Answer::Same);
     let [numbered, opaque] = ids();
     let rumors = vec![some_rumor(numbered.clone(), true, None)];
-    answer("rumors", Method::Pull, Answer::Rumors { rumors, more: true });
+    answer("rumors", Method::Pull, Answer::Rumors { rumors, more: true, interruption: None });
     let stretch = Stretch::Numbered { origin: at(1).nid(), token: 7, first: 3, last: 9 };
     let held = vec![stretch, Stretch::Opaque("m1".into())];
     let heads = vec![Head {

@@ -7,7 +7,7 @@ use std::{
 
 use super::{
     edit::{Audience, Edit, NodeSet, Order, objection},
-    layer::{Base, Layer, Mark},
+    layer::{Base, Layer, Mark, Return},
     layers::Side,
     machine::Rosters,
     stamp::Stamp,
@@ -309,6 +309,9 @@ impl Rosters {
             is_put || groups.has(&gid) || order.audience == Audience::Members && self.is_watching && !is_overtaken;
         if applies && !draft.layer.is_empty() {
             let side = self.choose_side(&mut draft, order, groups);
+            if side == Side::Shared {
+                self.note_returns(&mut draft, order.stamp);
+            }
             let away = if side == Side::Private && !gid.is_all() { self.away(&gid, groups) } else { Group::default() };
             let named = self.name(&draft, side, order, groups);
             self.write(&gid, side, draft.layer, groups);
@@ -330,6 +333,20 @@ impl Rosters {
             }
         }
         deleted.unwrap_or_else(|| groups.get(&gid))
+    }
+
+    /// Adds to a shared edit which of its nodes it brings back.
+    fn note_returns(&self, Draft { gid, layer, .. }: &mut Draft, stamp: Stamp) {
+        let Some(roster) = self.rosters.get(gid) else { return };
+        let seated = Vec::from_iter(layer.base.iter().flat_map(Base::nodes).chain(layer.marks.keys().copied()));
+        for nid in seated {
+            if layer.seats(&nid)
+                && !roster.shares(&nid, &self.declarations)
+                && let Some(removed) = roster.shared().removal(&nid).filter(|removed| *removed < stamp.time)
+            {
+                layer.returns.insert(nid, Return { removed, listed: stamp.time });
+            }
+        }
     }
 
     /// Returns the view that a del is about to delete, or that it has deleted already.

@@ -35,7 +35,10 @@ pub(super) struct Layer {
     /// The nodes, with the lives in which they started, whose declarations do not count.
     #[serde(with = "written::pairs")]
     pub overruled: BTreeMap<(Nid, u64), Stamp>,
-    /// All marks and overruled lives are of this time or later.
+    /// For each node that an edit has brought back, the times of its last removal and of that edit. The mark shows only the latter.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub returns: BTreeMap<Nid, Return>,
+    /// All marks, overruled lives and returns are of this time or later.
     pub horizon: UnixMicros,
     /// Whether every node of the cluster keeps the layer, because the group is declared or was edited on `all`.
     pub is_public: bool,
@@ -78,6 +81,20 @@ pub(super) struct Mark {
     /// `None` if the node is out.
     #[serde(with = "written::seat")]
     pub seat: Option<Seat>,
+}
+
+/// The return of a node after a removal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Return {
+    pub removed: UnixMicros,
+    pub listed: UnixMicros,
+}
+
+impl Return {
+    /// Of two edits that bring a node back after one removal, the first one counts.
+    fn rank(self) -> (UnixMicros, Reverse<UnixMicros>) {
+        (self.removed, Reverse(self.listed))
+    }
 }
 
 impl Base {
@@ -137,7 +154,7 @@ impl Layer {
 
     /// Returns how many nodes the layer names, as a measure of its size.
     pub(super) fn len(&self) -> usize {
-        self.put().map_or(0, |put| put.set.len()) + self.marks.len() + self.overruled.len()
+        self.put().map_or(0, |put| put.set.len()) + self.marks.len() + self.overruled.len() + self.returns.len()
     }
 
     /// Returns the memory of the options and of the nodes' further keys, in bytes.
@@ -178,6 +195,15 @@ impl Layer {
         self.overruled.range((*nid, 0)..=(*nid, u64::MAX)).next_back().map(|((_, life), _)| *life)
     }
 
+    /// Returns the time of the last edit that has left a node out, if the layer has had that node and does not seat it.
+    pub(super) fn removal(&self, nid: &Nid) -> Option<UnixMicros> {
+        if self.seats(nid) || !self.mentions(nid) {
+            return None;
+        }
+        let overruled = self.overruled.range((*nid, 0)..=(*nid, u64::MAX)).map(|(_, stamp)| *stamp);
+        Some(overruled.fold(self.latest(Some(nid)), Stamp::max).time)
+    }
+
     /// Iterates over the nodes that have a mark or an overruled life.
     pub(super) fn marked(&self) -> impl Iterator<Item = Nid> {
         self.marks.keys().copied().chain(self.overruled.keys().map(|(nid, _)| *nid))
@@ -207,7 +233,8 @@ impl Layer {
             .chain(self.local_sets.iter().copied());
         let deleted = self.put().map(|_| self.deleted.get()).filter(|deleted| *deleted > 0);
         let followers = self.followers.keys().map(|nid| nid.bits());
-        fold(rest.chain(base).chain(marks).chain(overruled).chain(deleted).chain(followers))
+        let returns = self.returns.iter().map(|(nid, back)| nid.bits() ^ fold([back.removed.get(), back.listed.get()]));
+        fold(rest.chain(base).chain(marks).chain(overruled).chain(deleted).chain(followers).chain(returns))
     }
 
     /// Takes the maximum of each part. This costs as much as `other` is long, unless the base or the horizon moves.
@@ -225,6 +252,7 @@ impl Layer {
             self.horizon = other.horizon;
             self.marks.retain(|_, mark| mark.stamp.time >= other.horizon);
             self.overruled.retain(|_, stamp| stamp.time >= other.horizon);
+            self.returns.retain(|_, back| back.removed >= other.horizon);
         }
         if let Some(base) = other.base {
             self.merge_base(base);
@@ -236,6 +264,11 @@ impl Layer {
             if stamp.time >= self.horizon {
                 let held = self.overruled.entry(life).or_default();
                 *held = stamp.max(*held);
+            }
+        }
+        for (nid, back) in other.returns {
+            if back.removed >= self.horizon && self.returns.get(&nid).is_none_or(|held| held.rank() < back.rank()) {
+                self.returns.insert(nid, back);
             }
         }
     }

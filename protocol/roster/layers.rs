@@ -50,8 +50,6 @@ pub(super) struct Roster {
     pub shown: Option<Stamp>,
     /// Whether a former process has left the roster. The node then copies no other view.
     pub is_stored: bool,
-    /// The life in which that process started, if it declared the group.
-    pub former_start: Option<u64>,
     /// The nodes that a private edit has removed while they were away. They may think that they are still in the group.
     pub barred: BTreeSet<Nid>,
     /// The private marks that come from farewells, until members compare this roster.
@@ -77,7 +75,6 @@ impl Roster {
             follows: true,
             shown: None,
             is_stored: false,
-            former_start: None,
             barred: BTreeSet::new(),
             retirements: BTreeMap::new(),
             is_vacated: false,

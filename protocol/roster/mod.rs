@@ -5,9 +5,9 @@
 //! `--group` of members ─> declarations ───────────────┴─> the roster ─> without those that are gone ─> the view, in `Groups`
 //! ```
 //!
-//! A *layer* holds the last put or del, each node's last mark, and the lives whose declarations an operator has overruled. Each part
-//! merges by maximum (`layer.rs`). A node is in the roster if a layer seats it, or if it declares the group in a life that no layer
-//! overrules. A verdict changes the view, and never a roster.
+//! A *layer* holds the last put or del, each node's last mark and last return, and the lives whose declarations an operator has overruled.
+//! Each part merges by maximum (`layer.rs`). A node is in the roster if a layer seats it, or if it declares the group in a life that no
+//! layer overrules. A verdict changes the view, and never a roster.
 //!
 //! The shared layer travels among the nodes that it concerns. The private one holds what was said to this node alone.
 //!

@@ -74,6 +74,7 @@ impl Snapshot {
     pub(super) fn check(&self, clock: UnixMicros) -> Result<(), CallError> {
         let is_valid = |layer: &Layer| {
             layer.latest(None).max(Stamp::relayed(layer.deleted)).is_possible(clock)
+                && layer.returns.values().all(|back| Stamp::relayed(back.removed.max(back.listed)).is_possible(clock))
                 && layer.len() <= MAX_MEMBERS
                 && layer.put().is_none_or(|put| {
                     put.config.gid == self.gid && put.config.options.memory_bytes() <= MAX_OPTION_BYTES

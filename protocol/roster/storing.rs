@@ -162,8 +162,6 @@ impl Rosters {
             }
         }
         let is_vacated = !groups.has(gid) && !snapshot.declarers.is_empty();
-        let own = snapshot.declarers.iter().find(|(WrittenNode(node), _)| node.key() == self.me);
-        let former_start = own.map(|(_, started)| *started);
         for (WrittenNode(node), started) in snapshot.declarers {
             let declaration = Declaration::partial(node, started, gid.clone());
             let declaration = match self.declarations.of(&declaration.nid) {
@@ -175,7 +173,6 @@ impl Rosters {
         self.rosters.remove(gid);
         let roster = self.roster_mut(gid);
         roster.is_stored = true;
-        roster.former_start = former_start;
         roster.is_vacated = is_vacated;
         roster.merge(Side::Shared, snapshot.shared);
         roster.merge(Side::Private, snapshot.private);

@@ -7,7 +7,8 @@ use crate::{
     clock::HybridTime,
     group::Groups,
     identity::{Gid, Nid},
-    tenure::Tenure,
+    tenure::{Interruption, Tenure},
+    time::UnixMicros,
 };
 
 impl Rosters {
@@ -24,6 +25,18 @@ impl Rosters {
             return self.tenure_in_all;
         }
         self.rosters.get(gid).map_or(Tenure::Removed, |roster| roster.tenure)
+    }
+
+    /// Returns the last time in which shared edits had a node out of a group that it is in now.
+    pub fn interruption(&self, gid: &Gid, nid: &Nid) -> Option<Interruption> {
+        let roster = self.rosters.get(gid).filter(|roster| roster.follows && !gid.is_all())?;
+        let hybrid = |time: UnixMicros| HybridTime::new(time.get());
+        if let Some(removed) = roster.shared().removal(nid) {
+            let has_declared = roster.shares(nid, &self.declarations);
+            return has_declared.then(|| Interruption { removed: hybrid(removed), returned: None });
+        }
+        let back = roster.shared().returns.get(nid)?;
+        Some(Interruption { removed: hybrid(back.removed), returned: Some(hybrid(back.listed)) })
     }
 
     /// Returns the stamp of the last edit of a group that this node has heard of.
@@ -66,23 +79,6 @@ impl Rosters {
                 && roster.shared().put().is_some()
                 && !roster.shares(&self.me, &self.declarations)
         })
-    }
-
-    /// Returns whether the process that has stored a roster would still be in it.
-    pub(super) fn seats_former_process(&self, gid: &Gid) -> bool {
-        let Some(roster) = self.rosters.get(gid).filter(|roster| roster.is_stored) else { return false };
-        roster.assigned_seat(&self.me).is_some()
-            || roster.former_start.is_some_and(|life| !roster.shared().overruled.contains_key(&(self.me, life)))
-    }
-
-    /// Ends the tenure of a former process that a shared edit has removed. This process has declared the group, so no view shows that
-    /// removal.
-    pub(super) fn end_former_tenure(&mut self, gid: &Gid) {
-        let Some(roster) = self.rosters.get_mut(gid).filter(|_| !gid.is_all()) else { return };
-        if roster.follows && roster.lists(&self.me, &self.declarations) {
-            roster.tenure = Tenure::Listed { since: self.now, edit: roster.listing(&self.me) };
-            self.services.entered.insert(gid.clone());
-        }
     }
 
     /// Brings the tenure up to date after a view has come or gone, or the seat of this node may have changed.

@@ -7,7 +7,7 @@ use proptest::{collection::vec, prelude::*};
 use super::{
     Edit, MemberTable, NodeSet, Rosters, StoredGroups,
     declarations::Declaration,
-    layer::{Base, Layer, MAX_REMOVALS, Mark},
+    layer::{Base, Layer, MAX_REMOVALS, Mark, Return},
     layers::Side,
     snapshot::Snapshot,
     stamp::Stamp,
@@ -50,7 +50,7 @@ fn merged<'a>(layers: impl IntoIterator<Item = &'a Layer>) -> Layer {
 
 /// Few nodes and times, so that edits collide.
 fn edit() -> impl Strategy<Value = Layer> {
-    (0..7, 1..8_u64, 0..2_u64, 0..4_u16, 0..16_u16).prop_map(|(kind, time, author, number, bits)| {
+    (0..8, 1..8_u64, 0..2_u64, 0..4_u16, 0..16_u16).prop_map(|(kind, time, author, number, bits)| {
         let stamp = Stamp { time: UnixMicros::new(time), author };
         match kind {
             0 => put(stamp, (0..4).filter(|member| (bits >> member) & 1 == 1)),
@@ -59,6 +59,10 @@ fn edit() -> impl Strategy<Value = Layer> {
             3 => rem(stamp, number),
             4 => Layer { overruled: [((node(number).key(), u64::from(bits % 2)), stamp)].into(), ..rem(stamp, number) },
             5 => Layer { horizon: UnixMicros::new(time / 2), ..add(stamp, number) },
+            6 => {
+                let back = Return { removed: UnixMicros::new(time / 2), listed: stamp.time };
+                Layer { returns: [(node(number).key(), back)].into(), ..add(stamp, number) }
+            }
             _ => Layer { is_public: true, on_all: stamp, local_sets: [bits.into()].into(), ..add(stamp, number) },
         }
     })

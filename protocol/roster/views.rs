@@ -67,16 +67,12 @@ impl Rosters {
         self.make_room_for_roster(gid, groups);
         self.note_unseated(gid, &edits);
         let mut touched: Vec<Nid> = edits.marked().collect();
-        let had_former_seat = side == Side::Shared && self.seats_former_process(gid);
         let roster = self.roster_mut(gid);
         let drops_removals = edits.horizon > roster.layer(side).horizon;
         if drops_removals {
             touched.extend(roster.layer(side).marked());
         }
         roster.merge(side, edits);
-        if had_former_seat && !self.seats_former_process(gid) {
-            self.end_former_tenure(gid);
-        }
         self.overflows += u64::from(drops_removals);
         let layer = self.rosters[gid].layer(side);
         let matters = |nid: &Nid| self.declarations.of(nid).is_some() || groups.has_met(nid);

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     clock::{Birth, HybridTime},
     peer_id::PeerId,
-    tenure::Tenure,
+    tenure::{Interruption, Tenure},
 };
 
 /// How many messages an origin can be ahead of its first peers. A guess: what a stream brings while one rumor spreads.
@@ -41,12 +41,27 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub fn follow(&mut self, tenure: Tenure, birth: Option<Birth>) -> bool {
         let before = self.claim();
         self.stay.follow(tenure, birth);
-        if before.map(|claim| claim.since) == self.stay.since() {
+        self.change_stay(before)
+    }
+
+    /// Begins the next stay if the node has missed the end of the present one. Returns whether it has.
+    pub fn note_interruption(&mut self, interruption: Interruption) -> bool {
+        let before = self.claim();
+        self.stay.note_interruption(interruption);
+        self.change_stay(before)
+    }
+
+    /// Settles the stay that the node had `before`, and judges the streams for the next one. Returns whether these differ.
+    fn change_stay(&mut self, before: Option<Claim>) -> bool {
+        let since = self.stay.since();
+        if before.map(|claim| claim.since) == since {
             return false;
         }
-        match before {
-            Some(claim) if !self.is_in_group() => self.order.flush(&mut self.ledger, claim),
-            _ => self.order.reconsider(&self.ledger),
+        if let Some(claim) = before {
+            self.order.flush(&mut self.ledger, claim, since);
+        }
+        if since.is_some() {
+            self.order.reconsider(&self.ledger);
         }
         true
     }

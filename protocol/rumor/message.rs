@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::streams::{Head, Position, StreamId};
-use crate::{clock::HybridTime, peer_id::PeerId};
+use crate::{clock::HybridTime, peer_id::PeerId, tenure::Interruption};
 
 /// The identity of a rumor. It does not depend on the content: two equal messages are two rumors.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -211,6 +211,8 @@ pub enum Answer<P, M> {
         /// Whether a rumor that the node holds did not fit, so that the sender should ask again. Otherwise the node
         /// does not hold the rumors that are missing.
         more: bool,
+        /// When the asker was last out of the group. It may not know, and would then run the rumors of that time.
+        interruption: Option<Interruption>,
     },
     /// To a comparison: the hashes are equal.
     Same,

@@ -84,7 +84,7 @@
 
 use std::time::Duration;
 
-use crate::{Chance, clock::HybridTime};
+use crate::{Chance, clock::HybridTime, tenure::Interruption};
 
 mod accepting;
 mod config;
@@ -180,6 +180,11 @@ pub trait View<P> {
         true
     }
 
+    /// Returns when a peer was last out of the group, if it is back.
+    fn interruption(&self, _peer: P) -> Option<Interruption> {
+        None
+    }
+
     /// Returns whether the node has yet to hear of the edits that were made before its start.
     fn is_starting(&self) -> bool {
         false
@@ -239,6 +244,9 @@ impl<P, V: View<P> + ?Sized> View<P> for &V {
     }
     fn has_room_for(&self, origin: Option<P>) -> bool {
         (**self).has_room_for(origin)
+    }
+    fn interruption(&self, peer: P) -> Option<Interruption> {
+        (**self).interruption(peer)
     }
     fn is_starting(&self) -> bool {
         (**self).is_starting()

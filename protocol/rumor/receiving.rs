@@ -136,7 +136,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if !rumors.is_empty() {
             self.schedule.note_progress();
         }
-        Answer::Rumors { rumors, more }
+        Answer::Rumors { rumors, more, interruption: to.and_then(|to| turn.view.interruption(to)) }
     }
 
     pub(super) fn finish_request(
@@ -168,9 +168,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             RequestKind::Verify(ids) => return self.origin_answered(turn, ids, Some(answer)),
             RequestKind::Push { .. } | RequestKind::Offer { .. } => return self.push_answered(turn, sent, &answer),
         };
-        let Answer::Rumors { rumors, more } = answer else {
+        let Answer::Rumors { rumors, more, interruption } = answer else {
             return self.failed(turn, token, sent);
         };
+        if let Some(interruption) = interruption
+            && turn.view.believes(interruption.returned.unwrap_or_default())
+        {
+            self.note_interruption(interruption);
+        }
         let progress = !rumors.is_empty();
         if progress {
             self.traffic_mut().wants.note_answer(rumors.len(), more);

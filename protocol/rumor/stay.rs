@@ -8,7 +8,8 @@
 //! | a peer sends it a rumor, and the view that it has from others omits it | that of the rumor |
 //!
 //! No stamp is lower than the birth of the node's state, and none ever changes. A stay ends with a shared removal or a deletion. It
-//! outlasts failures, private removals, and restarts from a data directory.
+//! outlasts failures, private removals, and restarts from a data directory. A node that was away until it was listed again hears of the
+//! [`Interruption`] from its roster, and at the latest with the first rumors that it pulls.
 //!
 //! In the last case, no edit tells the node when that peer stops listing it. It therefore compares only with peers that say they list it.
 
@@ -16,7 +17,7 @@ use std::time::Duration;
 
 use crate::{
     clock::{Birth, HybridTime},
-    tenure::Tenure,
+    tenure::{Interruption, Tenure},
 };
 
 #[derive(Clone, Copy, Debug)]
@@ -26,6 +27,8 @@ pub(super) struct Stay {
     standing: Standing,
     /// See [`Birth::certain`].
     certain: HybridTime,
+    /// See [`Birth::of_process`].
+    process: HybridTime,
     is_omitted_by_others: bool,
     /// Whether a former process has begun the stay.
     is_inherited: bool,
@@ -58,6 +61,7 @@ impl Stay {
             tenure: Some(Duration::ZERO),
             standing,
             certain: HybridTime::ZERO,
+            process: HybridTime::ZERO,
             is_omitted_by_others: false,
             is_inherited: since.is_some(),
         }
@@ -92,6 +96,7 @@ impl Stay {
     pub(super) fn follow(&mut self, tenure: Tenure, birth: Option<Birth>) {
         self.certain =
             birth.filter(|birth| birth.certain > birth.of_state).map_or(HybridTime::ZERO, |birth| birth.certain);
+        self.process = birth.map_or(HybridTime::ZERO, |birth| birth.of_process);
         self.is_omitted_by_others = matches!(tenure, Tenure::Unlisted { own_put: None, .. });
         let continues = std::mem::replace(&mut self.tenure, tenure.since()) == tenure.since();
         self.standing = match (tenure, birth) {
@@ -105,6 +110,15 @@ impl Stay {
             (Tenure::Listed { edit: None, .. }, Some(birth)) => Standing::Inside { since: birth.of_process },
         };
         self.is_inherited = false;
+    }
+
+    /// Begins the next stay, if the present one is from before an interruption.
+    pub(super) fn note_interruption(&mut self, Interruption { removed, returned }: Interruption) {
+        let returned = returned.unwrap_or(self.process);
+        if self.since().is_some_and(|since| since < removed.min(returned)) {
+            self.standing = Standing::Inside { since: returned };
+            self.is_inherited = false;
+        }
     }
 
     /// Notes that a peer treats this node as a member, and sends it a rumor with this stamp. Returns whether that begins a stay.

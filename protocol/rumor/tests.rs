@@ -289,10 +289,10 @@ fn one_offerer_is_asked_at_a_time_and_the_next_when_it_fails() {
     // Peer 1 does not answer, peer 2 does not hold the rumor, and peer 3 sends it.
     let second = sends(&driver.tell(&mut asker, Input::Failure { token: first[0].0 }));
     assert_eq!((second.len(), second[0].1), (1, 2));
-    let nothing = Answer::Rumors { rumors: vec![], more: false };
+    let nothing = Answer::Rumors { rumors: vec![], more: false, interruption: None };
     let third = sends(&driver.answer(&mut asker, &second[0], nothing));
     assert_eq!((third.len(), third[0].1), (1, 3));
-    let given = Answer::Rumors { rumors: vec![rumor(id.clone(), 4)], more: false };
+    let given = Answer::Rumors { rumors: vec![rumor(id.clone(), 4)], more: false, interruption: None };
     let out = driver.answer(&mut asker, &third[0], given.clone());
     assert_eq!(performs(&out), 1);
     // The first answer comes late.
@@ -320,7 +320,7 @@ fn a_rumor_that_arrives_otherwise_cancels_its_pull() {
     let pull = sends(&driver.ask(&mut asker, 1, offer(&id)).1).remove(0);
     let (_, out) = driver.ask(&mut asker, 2, Request::Push(rumor(id.clone(), 1)));
     assert!(out.contains(&Output::Cancel { token: pull.0 }));
-    let late = Answer::Rumors { rumors: vec![rumor(id, 2)], more: false };
+    let late = Answer::Rumors { rumors: vec![rumor(id, 2)], more: false, interruption: None };
     assert_eq!(driver.answer(&mut asker, &pull, late), []);
 }
 
@@ -328,7 +328,7 @@ fn a_rumor_that_arrives_otherwise_cancels_its_pull() {
 fn rumors_that_were_not_requested_are_ignored_in_an_answer() {
     let (mut driver, mut asker) = (Driver::of(100), node(0));
     let pull = sends(&driver.ask(&mut asker, 1, offer(&numbered(7, 1, 1))).1).remove(0);
-    let other = Answer::Rumors { rumors: vec![rumor(numbered(8, 1, 1), 2)], more: true };
+    let other = Answer::Rumors { rumors: vec![rumor(numbered(8, 1, 1), 2)], more: true, interruption: None };
     assert_eq!(performs(&driver.answer(&mut asker, &pull, other)), 0);
     assert!(!asker.has_seen(&numbered(8, 1, 1)));
 }
@@ -426,7 +426,9 @@ fn malformed_input_does_not_panic() {
     let backwards = Page { after: Some(numbered(9, 9, 9)), next: Some(numbered(1, 1, 1)), ..Page::default() };
     let token = Token { number: node.comparison.into() };
     driver.tell(&mut node, Input::Answer { token, from: 3, answer: Answer::Differs(backwards) });
-    for answer in [Answer::Same, Answer::Fresh, Answer::Busy, Answer::Rumors { rumors: vec![], more: true }] {
+    for answer in
+        [Answer::Same, Answer::Fresh, Answer::Busy, Answer::Rumors { rumors: vec![], more: true, interruption: None }]
+    {
         let token = Token { number: 999_999 };
         assert_eq!(driver.tell(&mut node, Input::Answer { token, from: 3, answer }), []);
     }

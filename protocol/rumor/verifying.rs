@@ -61,7 +61,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Handles the answer of an origin, or `None` if the request has failed.
     pub(super) fn origin_answered(&mut self, turn: &mut Turn<'_, P, M>, ids: &[Id<P>], answer: Option<Answer<P, M>>) {
         let mut has_settled = false;
-        if let Some(Answer::Rumors { rumors, more }) = answer {
+        if let Some(Answer::Rumors { rumors, more, .. }) = answer {
             for id in ids {
                 let supplied = rumors.iter().find(|rumor| rumor.id == *id);
                 // an origin that was restarted holds only what relays have sent it

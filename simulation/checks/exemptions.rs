@@ -88,7 +88,7 @@ pub(crate) enum Exemption {
     // Messages that have not run.
     /// The message was sent before its receiver was ready and certainly in the group, or to a former life.
     ///
-    /// `docs/semantics.md`: "The stay begins when the node's view lists it"
+    /// `docs/semantics.md`: "a group with the edit that lists it, and at the earliest when it starts"
     BeforeEntry,
     /// The edits leave open whether the receiver was a member, or the origin did not list it.
     ///
@@ -96,7 +96,7 @@ pub(crate) enum Exemption {
     StayIsOpen,
     /// A node has joined a cluster without seeds, in which the simulator does not follow when it became ready.
     ///
-    /// `docs/semantics.md`: "The stay begins when the node's view lists it"
+    /// `docs/semantics.md`: "a group with the edit that lists it, and at the earliest when it starts"
     EntryIsUnknown,
     /// The edit that lists the node was under way when the rumor was sent, so the checks cannot tell which came first.
     ///
@@ -116,7 +116,7 @@ pub(crate) enum Exemption {
     WrongClockJudged,
     /// No member can still hold the rumor. The receiver has reported a gap of that origin, of which the message uses up one unit.
     ///
-    /// `docs/semantics.md`: "A member misses a rumor, and reports a gap"
+    /// `docs/semantics.md`: "A member gets a gap if it is away for longer than the others retain a rumor"
     WithinGap,
     /// The same, although another member than the origin holds the rumor. That member was out of reach.
     ///
@@ -124,7 +124,7 @@ pub(crate) enum Exemption {
     HolderWasOutOfReach,
     /// The run has gone on for up to the retention age, until the gap had come.
     ///
-    /// `docs/rumors.md`: "It takes longer if the rumors are younger than the retention age"
+    /// `docs/rumors.md`: "Then it waits until the rumor has reached the retention age"
     GapIsAwaited,
     /// The message uses up one unit of a counter of its sender or its receiver.
     ///
@@ -136,7 +136,7 @@ pub(crate) enum Exemption {
     GapOfCrash,
     /// The origin is gone without having handed the rumor over, and no member that runs has performed it or a later one.
     ///
-    /// `docs/limits.md`: "nobody reports the loss of these rumors"
+    /// `docs/semantics.md`: "No member is left that knew of the rumor"
     HoldersHaveEnded,
     /// The group has had more streams than its members remember, and later ones have raised the floor above the rumor.
     ///
@@ -144,7 +144,7 @@ pub(crate) enum Exemption {
     BelowFloor,
     /// The sender was killed while the message can have been in its queue.
     ///
-    /// `docs/rumors.md`: "its own rumors that still waited to be sent"
+    /// `docs/semantics.md`: "No member is left that knew of the rumor"
     SenderHasEnded,
     /// The sender has stopped cleanly while its rumor waited for a missing method, and has a disk.
     ///

@@ -15,6 +15,7 @@ use futures_util::future::join_all;
 use crate::{
     sink::{Note, Sink, failures},
     support::form::sized,
+    whole_group::{CREW, command, set},
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -612,5 +613,54 @@ fn rumors_that_wait_when_a_stay_ends_outlast_a_crash() {
         let next = Sink::default();
         restart(&net, 1, &next).await;
         assert!(net.until(10 * SECOND, |_| next.has_all(3)).await, "{:?}", next.got());
+    });
+}
+
+#[test]
+fn a_member_that_is_removed_and_added_while_it_is_away_runs_no_rumor_from_between() {
+    for is_restarted in [true, false] {
+        with_sinks(with_disks(3), 3, async |net, mut sinks| {
+            send(&net, 0, "note", 0).await;
+            net.advance(SECOND).await;
+            net.partition([[2]]);
+            net.advance(20 * SECOND).await;
+            let group = net.node(0).group(net.group());
+            let groups = group.groups();
+            drop(groups.rem(net.group(), &net.addr(2).sid().to_string()).await.unwrap());
+            send(&net, 0, "note", 1).await;
+            send(&net, 1, "note", 2).await;
+            // the call does not reach the member
+            let _ = groups.add(net.group(), net.addr(2)).await;
+            send(&net, 0, "note", 3).await;
+            if is_restarted {
+                net.crash(2);
+                net.heal();
+                restart(&net, 2, &sinks[2]).await;
+            }
+            net.heal();
+            send(&net, 1, "note", 4).await;
+            net.advance(MINUTE).await;
+            let mut got = sinks.remove(2).got();
+            got.sort_unstable();
+            assert_eq!((got, failures(&net.node(2), "rumor", "gap").await), (vec![0, 3, 4], 0), "{is_restarted}");
+        });
+    }
+}
+
+#[test]
+fn members_report_the_rumors_of_a_sender_outside_that_was_cut_off_until_they_expired() {
+    let mut settings = Settings::default();
+    settings.retained_age = 5 * SECOND;
+    with_sinks(Simulation::new(1).settings(settings), 3, async |net, sinks| {
+        command(&net, 2, "put", set(&net, &[0, 1])).await;
+        net.partition([[2]]);
+        let crew = net.node(2).with_deadline(Duration::from_millis(40)).group(CREW);
+        drop(crew.gossip().send((Note(0, Vec::new()),), &Remote::new("sink", "note")).await.unwrap());
+        net.advance(MINUTE).await;
+        net.heal();
+        net.advance(2 * MINUTE).await;
+        for member in [0, 1] {
+            assert_eq!((sinks[member].count(), failures(&net.node(member), "rumor", "gap").await), (0, 1));
+        }
     });
 }

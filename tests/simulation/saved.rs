@@ -10,11 +10,8 @@ use std::{
 use chinwag_simulation::scenario::Scenario;
 
 /// The scenarios that are kept for a delay which nodes still have.
-const DELAYED: [&str; 3] = [
-    "gossip_waits_after_a_deletion_and_a_start",
-    "gossip_waits_after_a_put_has_replaced_the_members",
-    "newcomer_waits_for_a_replayed_rumor_that_nobody_retains",
-];
+const DELAYED: [&str; 2] =
+    ["gossip_waits_after_a_put_has_replaced_the_members", "newcomer_waits_for_a_replayed_rumor_that_nobody_retains"];
 
 fn in_checkout(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)

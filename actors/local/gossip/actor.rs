@@ -10,7 +10,6 @@ use chinwag_protocol::{
     identity::{Gid, Nid},
     peer::Shared,
     rumor::{Input, Output, Timer},
-    tenure::Tenure,
 };
 
 use super::{
@@ -98,7 +97,6 @@ impl Gossip {
         let shared = self.shared.clone();
         shared.take_steps();
         let mut groups = shared.groups.borrow_mut();
-        let tenure = self.state.rosters.borrow().tenure(gid);
         if !groups.contains_key(gid) {
             let options = GossipOptions::of_node(&entry.config, &self.state.settings)?;
             let mut group = self.shared.create_group(gid, &self.state, options, self.caller.wiring().stage.clone());
@@ -110,13 +108,19 @@ impl Gossip {
         let retained = group.retained_bytes();
         group.configure(&entry, &self.state.settings)?;
         group.set_full(self.state.budgets.is_inbox_full() || shared.is_full.get());
-        if group.follow(tenure, &self.state) {
+        if group.follow_roster(gid, &self.state) {
             self.settle_stay(gid, group, &entry);
         }
         if std::mem::take(&mut group.stopped) {
             group.input(&entry, &self.state, Input::Start, &mut outputs);
         }
+        let stay = group.machine.stay();
         let result = act(group, &entry, &self.state, &mut outputs)?;
+        if stay.is_some() && group.machine.stay() != stay {
+            // a peer has stated an interruption
+            self.state.touch();
+            self.settle_stay(gid, group, &entry);
+        }
         if group.needs_fanout(entry.members.len()) {
             self.compute_fanout(gid);
         }
@@ -157,7 +161,7 @@ impl Gossip {
             self.shared.founded.borrow_mut().retain(|founded| founded != gid);
             if let Some(group) = self.shared.groups.borrow_mut().get_mut(gid) {
                 // the rumors that wait are still run
-                group.follow(Tenure::Removed, &self.state);
+                group.end_stay(&self.state);
                 let entry = Entry { config: Arc::new(GroupConfig::new(gid.clone())), members: Arc::default() };
                 self.settle_stay(gid, group, &entry);
             }

@@ -21,7 +21,7 @@ use chinwag_protocol::{
     rumor::{
         self, Answer, BroadcastError, Context, Handover, Input, Manner, Output, Request, Ring, RingView, View, flow,
     },
-    tenure::Tenure,
+    tenure::{Interruption, Tenure},
 };
 use tokio::sync::oneshot;
 
@@ -97,6 +97,7 @@ pub(crate) struct GroupMachines {
 
 /// A group as the state machine sees it.
 pub(super) struct GroupView<'a> {
+    gid: &'a Gid,
     group: &'a Group,
     reference_nodes: &'a BTreeSet<Nid>,
     silent: &'a BTreeSet<Nid>,
@@ -161,6 +162,10 @@ impl View<Nid> for GroupView<'_> {
         self.state.budgets.has_room_in_inbox(client_of(origin, self.group, self.state.nid))
     }
 
+    fn interruption(&self, peer: Nid) -> Option<Interruption> {
+        self.state.rosters.borrow().interruption(self.gid, &peer)
+    }
+
     fn is_starting(&self) -> bool {
         self.stage.phase() == Phase::Starting
     }
@@ -208,14 +213,25 @@ impl GroupMachines {
         recorder.gossip(gid, self.machine.stay(), self.machine.ledger_mut());
     }
 
-    /// Begins or ends the stay of this node as its tenure says. Returns whether it has done either.
-    pub(super) fn follow(&mut self, tenure: Tenure, state: &NodeState) -> bool {
-        let has_changed = self.machine.follow(tenure, state.hybrid_clock.birth());
+    /// Begins or ends the stay of this node as the group's roster says. Returns whether it has done either.
+    pub(super) fn follow_roster(&mut self, gid: &Gid, state: &NodeState) -> bool {
+        let rosters = state.rosters.borrow();
+        let mut has_changed = self.machine.follow(rosters.tenure(gid), state.hybrid_clock.birth());
+        if let Some(interruption) = rosters.interruption(gid, &state.nid) {
+            has_changed |= self.machine.note_interruption(interruption);
+        }
         if has_changed {
             self.is_entering = self.machine.is_in_group();
             state.touch();
         }
         has_changed
+    }
+
+    /// Ends the stay of this node, because the group is deleted.
+    pub(super) fn end_stay(&mut self, state: &NodeState) {
+        if self.machine.follow(Tenure::Removed, state.hybrid_clock.birth()) {
+            state.touch();
+        }
     }
 
     /// Raises the node's clock above all that it has heard of in this group.
@@ -385,6 +401,7 @@ impl GroupMachines {
         let stalled = state.paths.stalled();
         let none = BTreeSet::new();
         let view = GroupView {
+            gid: &entry.config.gid,
             group: &entry.members,
             reference_nodes,
             silent: stalled.as_deref().unwrap_or(&none),

@@ -188,7 +188,7 @@ impl GossipState {
         }
         for (gid, group) in &mut *groups {
             // a view must not be stored beside the stay of an earlier one
-            group.follow(state.rosters.borrow().tenure(gid), state);
+            group.follow_roster(gid, state);
             group.record(gid, recorder);
         }
         let mut former = self.former.borrow_mut();

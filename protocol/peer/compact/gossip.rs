@@ -14,6 +14,7 @@ use crate::{
     packed::Packed,
     peer::{Body, Gossip, Message, Request, Shared},
     rumor::{self, Answer, Handover, Head, Id, MAX_OPAQUE_ID, Page, Position, Rumor, Stretch, Urgency},
+    tenure::Interruption,
     value::{Text, Value},
     wire::{self, Limits},
 };
@@ -206,8 +207,8 @@ pub(super) fn read_request(bytes: &[u8], last: &mut Option<Member>) -> Result<(R
     Ok((Request { from: from.read_sender(last)?, stated, body: Body::Gossip(gossip) }, arc))
 }
 
-/// Rumors, and whether there are more.
-type RumorsForm<'a> = (List<CompactRumor<'a>, MAX_LISTED>, bool);
+/// Rumors, whether there are more, and the interruption of the asker.
+type RumorsForm<'a> = (List<CompactRumor<'a>, MAX_LISTED>, bool, Option<Interruption>);
 
 #[derive(Serialize, Deserialize)]
 struct PageForm<'a> {
@@ -242,11 +243,11 @@ impl<'a> HeadForm<'a> {
 
 pub(super) fn write_answer(answer: &Answer<Nid, Shared>) -> Option<Packed> {
     match answer {
-        Answer::Rumors { rumors, more } if rumors.len() <= MAX_LISTED => {
+        Answer::Rumors { rumors, more, interruption } if rumors.len() <= MAX_LISTED => {
             let mut texts = vec![Text::default(); rumors.len()];
             let forms = rumors.iter().zip(&mut texts);
             let forms = forms.map(|(rumor, text)| CompactRumor::of(rumor, text));
-            let form: RumorsForm<'_> = (List(forms.collect::<Option<_>>()?), *more);
+            let form: RumorsForm<'_> = (List(forms.collect::<Option<_>>()?), *more, *interruption);
             Some(pack(&form))
         }
         Answer::Differs(Page { after, held, hashes, next, heads }) if held.len().max(heads.len()) <= MAX_LISTED => {
@@ -265,7 +266,7 @@ pub(super) fn write_answer(answer: &Answer<Nid, Shared>) -> Option<Packed> {
 }
 
 pub(super) fn read_rumors(bytes: &[u8]) -> Result<Answer<Nid, Shared>, CallError> {
-    let (forms, more): RumorsForm<'_> = postcard::from_bytes(bytes).map_err(bad)?;
+    let (forms, more, interruption): RumorsForm<'_> = postcard::from_bytes(bytes).map_err(bad)?;
     // references and holes can make many values of a short text
     let mut room = bytes.len() + 2 * MAX_LISTED * MAX_MEMORY;
     let rumors = forms.read(|form| {
@@ -273,7 +274,7 @@ pub(super) fn read_rumors(bytes: &[u8]) -> Result<Answer<Nid, Shared>, CallError
         room = room.checked_sub(rumor.size.memory).ok_or_else(|| bad("its rumors take too much memory"))?;
         Ok(rumor)
     })?;
-    Ok(Answer::Rumors { rumors, more })
+    Ok(Answer::Rumors { rumors, more, interruption })
 }
 
 pub(super) fn read_page(bytes: &[u8]) -> Result<Answer<Nid, Shared>, CallError> {

@@ -7,6 +7,7 @@ use std::{
 };
 
 use super::{
+    announcing,
     interface::{Context, Host, Input, Output, Question, Reply},
     searches::{Search, SearchStep},
     sending::OriginState,
@@ -64,6 +65,9 @@ impl<P: PeerId, W> Flow<P, W> {
                 if let Err(rumor) = self.sending().submit(rumor, due) {
                     self.outputs.push_back(Output::Refuse(rumor));
                 }
+            }
+            Input::Answered { question: Question::Progress { mark: announcing::MARK, .. }, reply, .. } => {
+                self.sending().announcement.answered(context.now, &reply, context.host.len());
             }
             Input::Answered { from, question: Question::Progress { mark, .. }, reply } => {
                 let progress = match reply {
@@ -236,7 +240,9 @@ impl<P: PeerId, W> Flow<P, W> {
         } else if self.has_work_for_ticks(context) {
             self.next_look.saturating_sub(now)
         } else {
-            self.sending.as_ref()?.window.next_recheck()?.saturating_sub(now).max(POLL_INTERVAL)
+            let sending = self.sending.as_ref()?;
+            let due = sending.window.next_recheck().into_iter().chain(sending.announcement.due(context)).min()?;
+            due.saturating_sub(now).max(POLL_INTERVAL)
         };
         if self.timer.is_some_and(|due| due <= now + after) {
             return None;

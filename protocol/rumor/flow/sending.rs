@@ -5,7 +5,10 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use super::interface::{Context, Host, Output, Question};
+use super::{
+    announcing::Announcement,
+    interface::{Context, Host, Output, Question},
+};
 use crate::{
     clock::HybridTime,
     peer_id::PeerId,
@@ -21,6 +24,7 @@ const MAX_OPEN_CLOCKS: usize = 256;
 #[derive(Debug)]
 pub(super) struct OriginState<P, W> {
     pub window: Window<P>,
+    pub announcement: Announcement,
     /// Whether anything has happened that may let a rumor start, or make a question due.
     pub has_changed: bool,
     waiting: VecDeque<UnstartedRumor<W>>,
@@ -43,6 +47,7 @@ impl<P, W> Default for OriginState<P, W> {
     fn default() -> Self {
         OriginState {
             window: Window::default(),
+            announcement: Announcement::default(),
             has_changed: false,
             waiting: VecDeque::new(),
             questions: VecDeque::new(),
@@ -79,6 +84,7 @@ impl<P: PeerId, W> OriginState<P, W> {
     pub(super) fn poll<M: Content>(&mut self, context: &Context<'_, P, M, impl Host<P, W>>) -> Option<Output<P, W>> {
         if self.has_changed {
             if let Some(rumor) = self.next_to_start(context) {
+                self.announcement.note_rumor(context.now + context.gossip.config.retained_age);
                 return Some(Output::Start(rumor));
             }
             self.has_changed = false;
@@ -91,7 +97,7 @@ impl<P: PeerId, W> OriginState<P, W> {
             self.open_clocks += 1;
             return Some(Output::Ask { to, question: Question::Clock });
         }
-        let (to, mark) = self.questions.pop_front()?;
+        let Some((to, mark)) = self.questions.pop_front() else { return self.announcement.poll(context) };
         self.note_mark(context, mark);
         Some(Output::Ask { to, question: Question::Progress { mark, heads: self.marked.1.clone() } })
     }

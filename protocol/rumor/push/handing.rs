@@ -321,8 +321,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Goes on with the arc of a request that has brought no receipt.
     pub(crate) fn follow_up(&mut self, turn: &mut Turn<'_, P, M>, sent: SentRequest<P>, why: NoReceipt) {
+        let has_room = self.traffic_mut().sent.len() < self.config.requests_in_all();
         match (self.ring(turn), sent.what.id(), &sent.arc) {
-            (Some(ring), Some(id), Some(arc)) if !sent.awaits_receipt() => {
+            (Some(ring), Some(id), Some(arc)) if !sent.awaits_receipt() && has_room => {
                 if let Some(offer) = self.offer_one(turn, sent.to, id) {
                     offer.arc = Some(arc.clone());
                     self.watch_last(turn, &ring);

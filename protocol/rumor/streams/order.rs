@@ -238,16 +238,25 @@ impl<P: PeerId, M: Content> Order<P, M> {
         }
     }
 
-    /// Passes all rumors that wait, because the stay ends. The holes between them are lost. One at the end of a stream may be from
-    /// after the stay, and is left to the next one.
-    pub(in crate::rumor) fn flush(&mut self, ledger: &mut Ledger<P>, claim: Claim) {
-        for (stream, backlog) in std::mem::take(&mut self.behind) {
-            for early in backlog.waiting.into_values() {
+    /// Passes the rumors that wait, because the stay ends. The holes between them are lost. The rumors of the `next` stay are left to that
+    /// one, and so is a hole at the end of a stream.
+    pub(in crate::rumor) fn flush(&mut self, ledger: &mut Ledger<P>, claim: Claim, next: Option<HybridTime>) {
+        self.due.clear();
+        self.blocked.clear();
+        for (stream, mut backlog) in std::mem::take(&mut self.behind) {
+            while let Some(first) = backlog.waiting.first_entry()
+                && next.is_none_or(|next| first.get().position.stamp < next)
+            {
+                let early = first.remove();
+                self.count -= 1;
+                self.bytes -= early.bytes;
                 self.pass_hole(ledger, claim, stream, early.previous);
                 self.pass_rumor(ledger, claim, stream, early);
             }
+            if !backlog.waiting.is_empty() {
+                self.behind.insert(stream, backlog);
+            }
         }
-        *self = Order { passed: std::mem::take(&mut self.passed), overflows: self.overflows, ..Order::default() };
     }
 
     /// Returns what the driver does next, if anything. `claim` is `None` outside of a stay.

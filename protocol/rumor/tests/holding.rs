@@ -25,7 +25,7 @@ fn rumors_are_retained_by_count_bytes_and_age() {
     driver.tell(&mut holder, Input::Timer(Timer::Tick));
     let pull = Request::Pull(Arc::new([numbered(8, 1, 1), numbered(7, 1, 6)]));
     let (answer, _) = driver.ask(&mut holder, 9, pull);
-    let Answer::Rumors { rumors, more: false } = answer else { panic!("{answer:?}") };
+    let Answer::Rumors { rumors, more: false, .. } = answer else { panic!("{answer:?}") };
     let given: Vec<_> = rumors.iter().map(|rumor| (rumor.id.clone(), rumor.age.as_secs())).collect();
     assert_eq!(given.len(), 0, "trimmed to one rumor: the large one was older: {given:?}");
     let ancient = Rumor { age: Duration::from_secs(11), ..rumor(numbered(9, 1, 1), 1) };

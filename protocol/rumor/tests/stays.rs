@@ -1,7 +1,10 @@
 //! When a stay begins and ends, and which stamp it has.
 
 use super::{order::STREAM, *};
-use crate::{clock::Birth, tenure::Tenure};
+use crate::{
+    clock::Birth,
+    tenure::{Interruption, Tenure},
+};
 
 fn stamp(sequence: u64) -> HybridTime {
     position(sequence).stamp
@@ -74,4 +77,16 @@ fn a_removal_runs_what_waits_and_the_cursor_outlasts_the_stay() {
     member.follow(Tenure::Removed, born_at(1));
     member.follow(listed(3, 7), born_at(1));
     assert_eq!(driver.push_all(&mut member, &[6, 7, 5]), ["run 7"]);
+}
+
+#[test]
+fn an_interruption_runs_what_has_come_and_leaves_the_later_rumors_to_the_next_stay() {
+    let (mut driver, mut member) = (Driver::of(1), outsider());
+    member.follow(listed(1, 1), born_at(1));
+    assert_eq!(driver.push_all(&mut member, &[1, 3, 7]), ["run 1"]);
+    let interruption = Interruption { removed: stamp(4), returned: Some(stamp(6)) };
+    assert!(member.note_interruption(interruption) && !member.note_interruption(interruption));
+    assert_eq!(deliveries(&driver.deliver(&mut member, Vec::new())), ["gap of 1", "run 3"]);
+    assert_eq!(driver.push_all(&mut member, &[4, 5, 6]), ["run 6", "run 7"]);
+    assert!(!member.follow(listed(1, 1), born_at(1)));
 }
