@@ -38,13 +38,23 @@ impl Rosters {
             && self.declarations.all_naming(&offered.gid).next().is_none()
     }
 
-    /// Returns a test of whether a roster is left out of the comparisons with a peer. That of a group which either declares never is.
-    pub(super) fn dormancy(&self, peer: &Nid, horizon: UnixMicros) -> impl Fn(&Roster) -> bool + use<'_> {
-        let declarations = [self.declarations.of(&self.me), self.declarations.of(peer)];
-        move |roster| {
-            roster.deleted_at().is_some_and(|time| time < horizon)
-                && declarations.iter().flatten().all(|said| said.groups.binary_search(&roster.gid).is_err())
-        }
+    /// Returns the rosters that are compared with a peer, in the order of their names. A deletion before the horizon is left out, unless
+    /// its group is `named`, or either node declares it.
+    pub(super) fn compared<'a>(
+        &'a self,
+        peer: &Nid,
+        horizon: UnixMicros,
+        named: impl IntoIterator<Item = &'a Gid>,
+    ) -> Vec<&'a Roster> {
+        let is_dormant = |roster: &Roster| roster.deleted_at().is_some_and(|time| time < horizon);
+        let declarations = [&self.me, peer].map(|nid| self.declarations.of(nid));
+        let declared = declarations.into_iter().flatten().flat_map(|declaration| &declaration.groups);
+        let woken = declared.chain(named).filter_map(|gid| self.rosters.get(gid)).filter(|roster| is_dormant(roster));
+        let mut rosters = Vec::from_iter(self.rosters.active().filter(|roster| !is_dormant(roster)));
+        rosters.extend(self.rosters.archived_since(horizon).chain(woken));
+        rosters.sort_by_key(|roster| &roster.gid);
+        rosters.dedup_by(|one, other| one.gid == other.gid);
+        rosters
     }
 
     /// Takes a later horizon. One from a clock that is ahead would make every new deletion dormant.
@@ -54,7 +64,8 @@ impl Rosters {
 
     /// Moves the horizon if too many deletions follow it, or some of them have expired.
     pub(super) fn advance_horizon(&mut self) {
-        let times = self.rosters.values().filter_map(|roster| roster.deleted_at());
+        let times =
+            self.rosters.active().chain(self.rosters.archived_since(self.horizon)).filter_map(Roster::deleted_at);
         let mut fresh = Vec::from_iter(times.filter(|time| *time >= self.horizon));
         fresh.sort_unstable();
         let most = self.bounds.or(Bounded::FreshDeletions, MAX_FRESH_DELETIONS);
@@ -63,6 +74,7 @@ impl Rosters {
         if let Some(last) = fresh[..excess.max(expired)].last() {
             self.raise_horizon(last.next());
         }
+        self.rosters.archive_before(self.horizon);
     }
 
     /// Plans a comparison with a peer that has arrived, if it was in a group whose deletion no hash shows.
@@ -70,7 +82,7 @@ impl Rosters {
         let is_missed = |roster: &Roster| {
             roster.deleted_at().is_some_and(|time| time < self.horizon) && roster.shared().mentions(peer)
         };
-        if !self.horizon.is_zero() && self.rosters.values().any(|roster| is_missed(roster)) {
+        if !self.horizon.is_zero() && (self.rosters.archive_mentions(peer) || self.rosters.active().any(is_missed)) {
             self.news.behind.insert(*peer);
         }
     }
@@ -86,17 +98,19 @@ impl Rosters {
     /// Forgets a group that has no view here: one without edits, or else the one that was deleted first, or else the one that was put first.
     /// One that overrules a declaration comes last, because that would count again.
     fn forget_oldest_roster(&mut self, spared: &Gid, groups: &Groups) {
-        let mut oldest = None;
-        for roster in self.rosters.values() {
+        let may_go = |roster: &&Roster| !groups.has(&roster.gid) && roster.gid != *spared;
+        let overrules = |roster: &Roster| {
+            let overruled = roster.shared().overruled.keys();
+            let mut declared = overruled.filter_map(|(nid, _)| self.declarations.naming(&roster.gid, nid));
+            declared.any(|declaration| roster.overrules(declaration))
+        };
+        let rank = |roster: &&Roster| {
             let is_gone = roster.base().map_or(roster.is_unedited(), |base| base.put.is_none());
-            let mut declared =
-                roster.shared().overruled.keys().filter_map(|(nid, _)| self.declarations.naming(&roster.gid, nid));
-            let rank = (declared.any(|declaration| roster.overrules(declaration)), !is_gone, roster.shown);
-            if oldest.is_none_or(|(least, _)| rank < least) && !groups.has(&roster.gid) && roster.gid != *spared {
-                oldest = Some((rank, roster));
-            }
-        }
-        let Some((_, roster)) = oldest else { return };
+            (overrules(roster), !is_gone, roster.shown)
+        };
+        let archived = || self.rosters.archived_by_time().filter(may_go);
+        let of_archive = archived().find(|roster| !overrules(roster)).or_else(|| archived().next());
+        let Some(roster) = self.rosters.active().filter(may_go).chain(of_archive).min_by_key(rank) else { return };
         let gid = roster.gid.clone();
         if let Some(time) = roster.deleted_at() {
             self.raise_horizon(time.next());

@@ -8,10 +8,7 @@
 //! A node only takes layers from answers, so they come from the address that it has chosen. If the hashes show that A knows more, B
 //! asks in return.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::Bound,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -143,19 +140,13 @@ impl Rosters {
                 && [peer, &self.me].iter().all(|nid| roster.lists(nid, &self.declarations));
             fold(roster.gid.as_str().bytes().map(u64::from).chain([roster.hash(), has_set.into()]))
         };
-        let copied = self.rosters.values().filter(|roster| roster.shared().is_empty() && self.is_copied(roster, peer));
-        common.chain(copied.map(Box::as_ref)).map(named).fold(0, u64::wrapping_add)
-    }
-
-    fn rosters_after(&self, after: Option<&Gid>) -> impl Iterator<Item = &Roster> + use<'_> {
-        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
-        self.rosters.range::<Gid, _>((start, Bound::Unbounded)).map(|(_, roster)| &**roster)
+        let copied = self.rosters.active().filter(|roster| roster.shared().is_empty() && self.is_copied(roster, peer));
+        common.chain(copied).map(named).fold(0, u64::wrapping_add)
     }
 
     fn concerning(&self, peer: &Nid, after: Option<&Gid>, horizon: UnixMicros) -> impl Iterator<Item = &Roster> {
-        let is_dormant = self.dormancy(peer, horizon);
-        self.rosters_after(after).filter(move |roster| {
-            !is_dormant(roster) && !roster.shared().is_empty() && roster.concerns(peer, &self.declarations)
+        self.compared(peer, horizon, []).into_iter().filter(move |roster| {
+            Some(&roster.gid) > after && !roster.shared().is_empty() && roster.concerns(peer, &self.declarations)
         })
     }
 
@@ -167,8 +158,9 @@ impl Rosters {
         let shown =
             groups.names().filter(|gid| !gid.is_all() && Some(*gid) > after.as_ref() && !held.contains_key(*gid));
         let names = |is_meant: &dyn Fn(&Roster) -> bool| {
-            self.rosters_after(after.as_ref())
-                .filter(|roster| is_meant(roster))
+            self.rosters
+                .active()
+                .filter(|roster| Some(&roster.gid) > after.as_ref() && is_meant(roster))
                 .map(|roster| roster.gid.clone())
                 .collect()
         };
@@ -180,7 +172,7 @@ impl Rosters {
             offered_sets: names(&|roster| self.offers_set(roster, peer)),
             lacking_sets: names(&|roster| self.lacks_set(roster)),
             declared: names(&|roster| purpose == Purpose::Join && self.is_new_in(roster)),
-            is_restored: self.rosters.values().any(|roster| roster.is_stored),
+            is_restored: self.rosters.active().any(|roster| roster.is_stored),
             after,
         }
     }
@@ -201,10 +193,9 @@ impl Rosters {
         let mut page = RosterPage { horizon: self.horizon, ..RosterPage::default() };
         let mut size = 0;
         let horizon = self.horizon.max(query.horizon);
-        let is_dormant = self.dormancy(peer, self.horizon_for(query.purpose, horizon));
-        let is_named = |gid: &Gid| query.held.contains_key(gid) || query.shown.contains(gid);
-        let wanted =
-            self.rosters_after(query.after.as_ref()).filter(|roster| !is_dormant(roster) || is_named(&roster.gid));
+        let named = query.held.keys().chain(&query.shown);
+        let compared = self.compared(peer, self.horizon_for(query.purpose, horizon), named);
+        let wanted = compared.into_iter().filter(|roster| Some(&roster.gid) > query.after.as_ref());
         for snapshot in wanted.filter_map(|roster| self.difference(roster, peer, query, groups)) {
             size += 1
                 + snapshot.len()

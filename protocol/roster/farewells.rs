@@ -15,7 +15,7 @@ use crate::{group::Groups, identity::Nid, time::UnixMicros};
 impl Rosters {
     /// Returns the stamp with which this node retires. `clock` is the time of day in microseconds since 1970.
     pub fn retirement(&self, clock: u64) -> Stamp {
-        let latest = self.rosters.values().map(|roster| roster.latest(Some(&self.me))).max().unwrap_or_default();
+        let latest = self.rosters.all().map(|roster| roster.latest(Some(&self.me))).max().unwrap_or_default();
         Stamp::relayed(UnixMicros::new(clock).max(latest.next().time))
     }
 
@@ -37,7 +37,7 @@ impl Rosters {
         let is_late = self.has_started_after(nid, stamp);
         for side in [Side::Shared, Side::Private] {
             let seats = |layer: &Layer| layer.seats(nid) && layer.latest(Some(nid)) != Stamp::GIVEN;
-            let seating = self.rosters.values().filter(|roster| seats(roster.layer(side)) && !roster.gid.is_all());
+            let seating = self.rosters.active().filter(|roster| seats(roster.layer(side)) && !roster.gid.is_all());
             for gid in Vec::from_iter(seating.map(|roster| roster.gid.clone())) {
                 if side == Side::Private {
                     let roster = &self.rosters[&gid];
@@ -56,7 +56,7 @@ impl Rosters {
 
     /// Shares the marks of the farewells that a member may have missed, because it has failed or restarted since.
     pub(super) fn remind_of_retirements(&mut self, member: &Nid, groups: &mut Groups) {
-        let due = self.rosters.values().filter(|roster| {
+        let due = self.rosters.active().filter(|roster| {
             roster.retirements.iter().any(|(nid, retirement)| nid != member && !retirement.may_be_missed)
                 && roster.lists(member, &self.declarations)
         });

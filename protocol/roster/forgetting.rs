@@ -52,7 +52,7 @@ impl Rosters {
         self.withdrawn.retain(is_kept);
         self.retired.retain(|nid, _| is_kept(nid));
         self.undeclared.retain(|nid, _| is_kept(nid));
-        for roster in self.rosters.values_mut().filter(|roster| !roster.barred.is_empty()) {
+        for roster in self.rosters.active_mut().filter(|roster| !roster.barred.is_empty()) {
             roster.barred.retain(|nid| swim.status(nid).is_some());
         }
         for gid in named {
@@ -90,11 +90,12 @@ impl Rosters {
 
     /// Drops a vacant view if there would be no room for that of this group.
     pub(super) fn make_room_for_view(&mut self, gid: &Gid, groups: &mut Groups) {
-        if !groups.has(gid)
-            && groups.is_full()
-            && let Some(vacant) = self.rosters.values().find(|roster| self.is_vacant(roster, groups))
-        {
-            self.vacate(&vacant.gid.clone(), groups);
+        if groups.has(gid) || !groups.is_full() {
+            return;
+        }
+        let vacant = self.rosters.all().find(|roster| self.is_vacant(roster, groups));
+        if let Some(vacant) = vacant.map(|roster| roster.gid.clone()) {
+            self.vacate(&vacant, groups);
         }
     }
 

@@ -11,6 +11,7 @@ use super::{
     layer::{Base, Layer},
     layers::Roster,
     stamp::Stamp,
+    table::RosterTable,
 };
 use crate::{
     bounds::Bounds,
@@ -30,7 +31,7 @@ pub struct Rosters {
     pub(super) me: Nid,
     /// Whether the node takes part in membership. If not, it compares with nobody, all edits are private, and nobody is ever gone.
     pub(super) is_watching: bool,
-    pub(super) rosters: BTreeMap<Gid, Box<Roster>>,
+    pub(super) rosters: RosterTable,
     pub(super) declarations: Declarations,
     /// The peers whose whole declarations have yet to arrive, each with the life that a former process of this node has stored for it.
     pub(super) undeclared: BTreeMap<Nid, u64>,
@@ -125,10 +126,10 @@ pub struct RosterNews {
 impl Rosters {
     /// Creates the rosters of a node that starts with these groups.
     pub fn new(me: Nid, is_watching: bool, groups: &Groups, table: &MemberTable) -> Rosters {
-        let mut rosters = BTreeMap::new();
+        let mut rosters = RosterTable::default();
         for gid in groups.names().filter(|gid| !gid.is_all()) {
             let Ok(entry) = groups.entry(gid) else { continue };
-            let mut roster = Box::new(Roster::new(gid.clone()));
+            let roster = rosters.get_or_create(gid);
             roster.private = Layer::of_base(Base::of(Stamp::GIVEN, entry.config.clone(), entry.members.clone()));
             roster.shown = Some(Stamp::GIVEN);
             roster.follows = false;
@@ -139,7 +140,6 @@ impl Rosters {
             } else {
                 Tenure::Unlisted { since, own_put: given }
             };
-            rosters.insert(gid.clone(), roster);
         }
         Rosters {
             me,
@@ -210,7 +210,7 @@ impl Rosters {
         if !self.is_expelled(nid) {
             return None;
         }
-        let mark = self.rosters.get("all")?.mark(nid)?;
+        let mark = self.rosters.get(&Gid::all())?.mark(nid)?;
         Some(mark.stamp.time.as_millis())
     }
 
@@ -304,7 +304,7 @@ impl Rosters {
     pub(super) fn roster_mut(&mut self, gid: &Gid) -> &mut Roster {
         self.version += 1;
         self.journal.note(self.version, gid);
-        let roster = self.rosters.entry(gid.clone()).or_insert_with(|| Box::new(Roster::new(gid.clone())));
+        let roster = self.rosters.get_or_create(gid);
         roster.version = self.version;
         roster
     }

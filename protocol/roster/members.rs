@@ -148,7 +148,7 @@ impl Rosters {
         let mut named =
             Vec::from_iter(held.into_iter().flat_map(|held| &held.groups).chain(&declaration.groups).cloned());
         let remembered =
-            self.rosters.values().filter(|roster| roster.mark(&nid).is_some_and(|mark| mark.stamp.is_remembered()));
+            self.rosters.active().filter(|roster| roster.mark(&nid).is_some_and(|mark| mark.stamp.is_remembered()));
         named.extend(remembered.map(|roster| roster.gid.clone()));
         named.sort();
         named.dedup();
@@ -164,11 +164,11 @@ impl Rosters {
         for gid in &named {
             self.overrule_forgotten(gid, &declaration, groups);
         }
-        if self.rosters.values().any(|roster| roster.was_lost_by(&declaration)) {
+        if self.rosters.active().any(|roster| roster.was_lost_by(&declaration)) {
             self.news.unwelcomed.insert(nid);
         }
         self.declarations.replace(declaration);
-        if self.rosters.get("all").is_some_and(|all| all.mark(&nid).is_some()) {
+        if self.rosters.get(&Gid::all()).is_some_and(|all| all.mark(&nid).is_some()) {
             named.insert(0, Gid::all());
         }
         for gid in named {

@@ -47,6 +47,7 @@ mod snapshot;
 mod stamp;
 mod storing;
 mod strays;
+mod table;
 mod tenures;
 mod views;
 mod written;

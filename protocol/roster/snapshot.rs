@@ -256,9 +256,9 @@ impl Rosters {
         if snapshots.is_empty() {
             return Ok(());
         }
-        let held = self.rosters.values().flat_map(|roster| [roster.shared(), &roster.private]);
+        let held = self.rosters.active().flat_map(|roster| [roster.shared(), &roster.private]);
         let layers = held.chain(snapshots.iter().flat_map(|snapshot| [&snapshot.shared, &snapshot.private]));
-        let nodes: usize = layers.clone().map(Layer::len).sum();
+        let nodes = self.rosters.archived_nodes() + layers.clone().map(Layer::len).sum::<usize>();
         let bytes: usize = layers.map(Layer::option_bytes).sum();
         if nodes > 2 * crate::group::MAX_TOTAL_MEMBERS || bytes > 2 * crate::group::MAX_TOTAL_OPTION_BYTES {
             let why = format!(

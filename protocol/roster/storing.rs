@@ -65,7 +65,7 @@ impl StoredRoster {
 
 impl Rosters {
     pub(crate) fn names(&self) -> impl Iterator<Item = &Gid> {
-        self.rosters.keys()
+        self.rosters.all().map(|roster| &roster.gid)
     }
 
     /// Iterates over the groups whose rosters have changed or gone after a [version](Self::version), if these are known.

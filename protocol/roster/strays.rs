@@ -71,6 +71,6 @@ impl Rosters {
 
     /// Returns whether any roster has a node. That of `all` has it only if an edit of `all` has named it.
     fn is_named(&self, nid: &Nid) -> bool {
-        self.rosters.values().any(|roster| roster.lists(nid, &self.declarations))
+        self.rosters.all().any(|roster| roster.lists(nid, &self.declarations))
     }
 }

@@ -46,7 +46,7 @@ impl Rosters {
 
     /// Returns the stamp of the last private edit that has listed nodes in a group.
     pub fn last_private_listing(&self, gid: &Gid) -> HybridTime {
-        let Some(Roster { private, .. }) = self.rosters.get(gid).map(Box::as_ref) else { return HybridTime::ZERO };
+        let Some(Roster { private, .. }) = self.rosters.get(gid) else { return HybridTime::ZERO };
         let adds = private.marks.values().filter(|mark| mark.seat.is_some()).map(|mark| mark.stamp);
         adds.chain(private.base_stamp()).max().unwrap_or_default().hybrid_time()
     }

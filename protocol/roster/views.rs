@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{
     layer::{Base, Layer, MAX_REMOVALS},
-    layers::Side,
+    layers::{Roster, Side},
     machine::Rosters,
 };
 use crate::{
@@ -118,9 +118,10 @@ impl Rosters {
 
     /// Gives the room of a deleted view to a group that has this node as a member, and that had none.
     fn show_refused(&mut self, groups: &mut Groups) {
-        let mut unshown = self.rosters.values().filter(|roster| !groups.has(&roster.gid));
-        if let Some(roster) = unshown.find(|roster| roster.lists(&self.me, &self.declarations)) {
-            self.refresh(&roster.gid.clone(), Vec::new(), groups);
+        let is_refused = |roster: &&Roster| !groups.has(&roster.gid) && roster.lists(&self.me, &self.declarations);
+        let refused = self.rosters.all().find(is_refused).map(|roster| roster.gid.clone());
+        if let Some(gid) = refused {
+            self.refresh(&gid, Vec::new(), groups);
         }
     }
 
