@@ -90,6 +90,10 @@ pub struct GossipConfig {
     /// Beyond it, the stream with the oldest last rumor is dropped, and rumors that are no younger run in no stream that is new to the
     /// node. It should exceed `retained_count`, so that no peer holds such rumors.
     pub streams: usize,
+    /// The number of streams beyond which those are dropped whose last rumors are no longer retained. From 0; default 1,024.
+    ///
+    /// Their heads show a member that was away what it has missed, and each newcomer copies them. Guessed: those of ten services on 100 nodes.
+    pub past_streams: usize,
     /// The number of ids remembered of rumors without a stream. From 1; default 16,384, four times `retained_count` for the same reason.
     pub streamless_ids: usize,
     /// The number of this node's own rumors that may be under way to their first peers. From 1; default 1,024.
@@ -143,6 +147,7 @@ impl Default for GossipConfig {
             calm_age: Duration::from_mins(1),
             transit: Duration::from_secs(5),
             streams: 8192,
+            past_streams: 1024,
             streamless_ids: 16_384,
             own_in_flight: 1024,
             queue_count: 4096,

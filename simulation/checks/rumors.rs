@@ -152,7 +152,9 @@ pub(super) fn is_forgotten(net: &Net, history: &History, entry: &Entry) -> bool 
     let may_be_later = |other: &&Entry| other.end >= entry.start || has_wrong_clock(net, entry.start);
     let later = journal.entries.iter().filter(|other| other.group == entry.group).filter(may_be_later);
     let streams = BTreeSet::from_iter(later.map(stream_of));
-    streams.len() + history.told.len() + forged_rumors(net) > usize::from(past) + settings.retained_rumors
+    let may_have_expired = net.now() >= entry.start + settings.retained_age || has_wrong_clock(net, net.now());
+    let room = usize::from(past) + if may_have_expired { 0 } else { settings.retained_rumors };
+    streams.len() + history.told.len() + forged_rumors(net) > room
 }
 
 /// The rumors of one group.

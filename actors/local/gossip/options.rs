@@ -40,7 +40,7 @@ pub(crate) struct GossipOptions {
 const REQUEST_TIMEOUT: f64 = 2_000.0;
 
 /// How many streams a node remembers in a group, beside one for each rumor that it may retain. A guess.
-const MAX_PAST_STREAMS: usize = 4_096;
+const MAX_FURTHER_STREAMS: usize = 4_096;
 
 /// How many peers a new rumor is sent to first.
 #[derive(Clone, Debug)]
@@ -66,7 +66,9 @@ impl GossipOptions {
         config.retained_bytes = settings.retained_bytes;
         config.retained_age = settings.retained_age.max(config.tick);
         // a node that forgot the stream of a retained rumor would fetch that rumor again and again
-        config.streams = settings.bounds.or(Bounded::Origins, MAX_PAST_STREAMS).saturating_add(config.retained_count);
+        config.past_streams = settings.bounds.or(Bounded::Origins, config.past_streams);
+        config.streams =
+            settings.bounds.or(Bounded::Origins, MAX_FURTHER_STREAMS).saturating_add(config.retained_count);
         GossipOptions::over(group, config)
     }
 

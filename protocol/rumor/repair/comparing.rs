@@ -45,6 +45,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let after = interval.mul_f64(turn.chance.random_range(0.9..1.1));
         self.set_tick(turn, after);
         self.expire(turn.now);
+        let retained = turn.view.clock(turn.now).saturating_sub(self.config.retained_age);
+        self.ledger.drop_past(self.config.past_streams, retained);
         if let Some(doubts) = self.doubts() {
             doubts.tick(micros(turn.now));
         }

@@ -25,7 +25,7 @@
 //! 7. *The cursor is stored before a rumor begins* (`storing.rs`). After a crash, the messages that had begun are a gap. Those that still
 //!    waited lie after the stored cursor, so the next process fetches them.
 //! 8. *A full table* drops the stream with the lowest stamp, and raises a floor above it (`table.rs`). Nothing below the floor runs in a
-//!    stream that is new to the node.
+//!    stream that is new to the node. The table has less room for streams whose rumors have expired.
 //! 9. *A rumor with replay* is owed whatever its stamp. A hole before the stay that may have one is sought, too, and causes no gap.
 //!
 //! The news of membership, the rumors of reference nodes, and those of a group with a hop limit have no stream. They have no order and

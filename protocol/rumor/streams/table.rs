@@ -145,12 +145,36 @@ impl<P: PeerId> Ledger<P> {
     pub(super) fn drop_lowest(&mut self, may_go: impl Fn(StreamId<P>) -> bool) -> Option<(StreamId<P>, StreamRecord)> {
         let idle = self.streams.iter().filter(|(stream, _)| may_go(**stream) && !self.has_unfinished(**stream));
         let (&stream, _) = idle.min_by_key(|(_, record)| record.head.stamp)?;
+        Some((stream, self.drop_stream(stream)?))
+    }
+
+    /// Drops the streams with the lowest stamps until at most `kept` are left, or the next one is younger than `retained` or not dealt with.
+    pub(in crate::rumor) fn drop_past(&mut self, kept: usize, retained: HybridTime) {
+        let excess = self.streams.len().saturating_sub(kept);
+        if excess == 0 {
+            return;
+        }
+        let expired = self.streams.iter().filter(|(_, record)| record.head.stamp < retained);
+        let mut expired = Vec::from_iter(expired.map(|(stream, record)| (record.head.stamp, *stream)));
+        expired.sort_unstable();
+        for (_, stream) in expired.into_iter().take(excess) {
+            let record = &self.streams[&stream];
+            // all members have to end with the same streams, so none is passed over
+            if record.cursor.sequence < record.head.sequence || self.has_unfinished(stream) {
+                break;
+            }
+            self.drop_stream(stream);
+        }
+    }
+
+    /// Forgets a stream, and raises the floor above it.
+    fn drop_stream(&mut self, stream: StreamId<P>) -> Option<StreamRecord> {
         let record = self.streams.remove(&stream)?;
         self.digest = self.digest.wrapping_sub(hash_of_head(stream, record.head.sequence));
         self.floor = self.floor.max(record.head.stamp.next());
         self.close(stream);
         self.note_change(stream);
-        Some((stream, *record))
+        Some(*record)
     }
 
     /// Returns the stream in which this process sends to a service, and its last position.

@@ -86,6 +86,23 @@ fn a_full_table_drops_the_lowest_stream_and_nothing_below_its_floor_runs() {
 }
 
 #[test]
+fn few_streams_outlast_their_rumors_and_none_that_is_dropped_runs_again() {
+    let (mut driver, mut member) = (Driver::of(1), node_with(0, |config| config.past_streams = 2));
+    let first_of = |token| Rumor { stamp: position(token).stamp, ..rumor(numbered(7, token, 1), 1) };
+    for token in 1..=5 {
+        assert_eq!(performs(&driver.ask(&mut member, 7, Request::Push(first_of(token))).1), 1);
+    }
+    driver.tell(&mut member, Input::Timer(Timer::Tick));
+    assert_eq!(member.load().streams, 5);
+    driver.now += Duration::from_mins(11);
+    driver.tell(&mut member, Input::Timer(Timer::Tick));
+    assert_eq!((member.load().streams, member.take_overflows()), (2, 0));
+    for token in 1..=5 {
+        assert_eq!(performs(&driver.ask(&mut member, 7, Request::Push(first_of(token))).1), 0);
+    }
+}
+
+#[test]
 fn ids_without_a_stream_expire_and_a_dropped_one_does_not_run_again() {
     let (mut driver, mut member) = (Driver::of(1), node_with(0, |config| config.streamless_ids = 2));
     let mut push = |member: &mut GossipNode, number: u64| {
