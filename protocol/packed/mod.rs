@@ -5,12 +5,15 @@
 //!
 //! | Rust | CBOR |
 //! |---|---|
-//! | struct, map | a map whose keys are text |
+//! | struct, map | a map. A key is text if JSON allows it, and any item otherwise. |
 //! | unit variant; any other variant | its name; a map with its name as the only key |
 //! | `None`, `()` | null |
+//! | `Some` | its content, after a tag of its own if that is null or has this tag |
 //! | integers up to 128 bits, floats | integers or bignums, and floats of the same width |
 //! | `Vec<u8>`, `&[u8]`, `serde_bytes` | a byte string |
 //! | [`Value`] and the types in it | these items if it is plain JSON, or else tag 262 around the text of the [typed form](crate::wire) |
+//!
+//! JSON has neither that tag nor such keys, so a [`Value`] and a [stored](Packed::stored) value lack them.
 //!
 //! `cbor4ii` writes and reads the items. Its binding to serde is not used, because it has another data model: it is not human-readable,
 //! which changes addresses and UUIDs and breaks them inside untagged enums, it writes `()` as an array, and it reads no integer as a float.
@@ -24,6 +27,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
 
+use self::write::Model;
 use crate::{
     call::{Answer, CallError, ErrorKind, Reply, outcome::is_result, reply_from_result, result_from_reply},
     value::{ConversionError, Value},
@@ -66,7 +70,7 @@ impl Packed {
     /// Serializes a message.
     ///
     /// # Errors
-    /// As [`Value::from_serialize`].
+    /// If the type refuses to be written.
     pub fn new<T: Serialize + ?Sized>(message: &T) -> Result<Packed, ConversionError> {
         Packed::write(message).map(Packed::from_vec)
     }
@@ -86,7 +90,15 @@ impl Packed {
     /// As [`new`](Packed::new).
     #[doc(hidden)]
     pub fn write_reusing<T: Serialize + ?Sized>(buffer: Vec<u8>, message: &T) -> Result<Vec<u8>, ConversionError> {
-        write::reusing(buffer, &[], message)
+        write::reusing(buffer, &[], message, Model::Rust)
+    }
+
+    /// Serializes the value of a map, which has to be one that JSON can show.
+    ///
+    /// # Errors
+    /// As [`Value::from_serialize`].
+    pub fn stored<T: Serialize + ?Sized>(value: &T) -> Result<Packed, ConversionError> {
+        write::reusing(Vec::new(), &[], value, Model::Json).map(Packed::from_vec)
     }
 
     /// Takes what [`write`](Packed::write) has returned.

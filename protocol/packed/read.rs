@@ -1,5 +1,7 @@
 //! From CBOR to a Rust type, or to a [`Value`].
 
+use std::any::type_name;
+
 use cbor4ii::core::{
     dec::{self, Decode, Reference},
     major, marker, types,
@@ -12,7 +14,7 @@ use serde::{
     forward_to_deserialize_any,
 };
 
-use super::write::EMBEDDED;
+use super::write::{EMBEDDED, SOME};
 use crate::{
     bridge::{
         de::{KeyDeserializer, all_read, visit_bytes_as_seq, visit_raw},
@@ -32,11 +34,25 @@ const NEGATIVE_BIGNUM: u8 = 0xc3;
 const RAW_HEAD: [u8; 3] = [0xa1, 0x78, 30];
 
 /// Reads one item, after which the bytes must end.
-pub(super) fn whole<'b, T>(bytes: &'b [u8], read: impl FnOnce(&mut Reader<'b>) -> Unpacked<T>) -> Unpacked<T> {
+///
+/// serde does not say whether an option holds another one. A field that tells "absent" from null by `deserialize_with` reads only the
+/// inner option, and so does an older version of its type. If an option thus refuses a `Some(None)`, the item is read again, and the options
+/// of that type get the null that JSON would give them.
+pub(super) fn whole<'b, T>(bytes: &'b [u8], read: impl Fn(&mut Reader<'b>) -> Unpacked<T>) -> Unpacked<T> {
     let Limits { depth, values, .. } = Limits::default();
-    let mut reader = Reader { rest: bytes, levels: depth, values };
-    let item = read(&mut reader)?;
-    if reader.rest.is_empty() { Ok(item) } else { Err(malformed("bytes follow the message")) }
+    let mut flat_options = Vec::new();
+    loop {
+        let mut reader = Reader { rest: bytes, levels: depth, values, flat_options, suspect: None };
+        match (read(&mut reader), reader.suspect) {
+            (Ok(item), _) if reader.rest.is_empty() => return Ok(item),
+            (Ok(_), _) => return Err(malformed("bytes follow the message")),
+            (Err(why), None) => return Err(why),
+            (Err(_), Some(option)) => {
+                flat_options = reader.flat_options;
+                flat_options.push(option);
+            }
+        }
+    }
 }
 
 pub(super) struct Reader<'b> {
@@ -44,6 +60,17 @@ pub(super) struct Reader<'b> {
     /// How many more levels and values the message may have.
     levels: usize,
     values: usize,
+    /// The types that get `None` for a `Some(None)`.
+    flat_options: Vec<&'static str>,
+    /// A further type that may have caused an error by such an item.
+    suspect: Option<&'static str>,
+}
+
+/// What a type has asked for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Request {
+    Option,
+    Any,
 }
 
 impl<'b> dec::Read<'b> for Reader<'b> {
@@ -127,6 +154,33 @@ impl<'b> Reader<'b> {
         self.rest.strip_prefix(&RAW_HEAD).is_some_and(|key| key.starts_with(RAW.as_bytes()))
     }
 
+    /// Passes the tags of a `Some(None)`, which leaves its null.
+    fn skip_somes(&mut self) {
+        while let Some(rest) = self.rest.strip_prefix(&SOME) {
+            self.rest = rest;
+        }
+    }
+
+    /// Reads a `Some` with its tag, unless the visitor's type has refused one.
+    #[cold]
+    fn tagged_some<'de, V: Visitor<'de>>(&mut self, visitor: V, request: Request) -> Unpacked<V::Value> {
+        let name = type_name::<V::Value>();
+        if self.flat_options.contains(&name) {
+            self.skip_somes();
+            return match request {
+                Request::Option => self.deserialize_option(visitor),
+                Request::Any => self.deserialize_any(visitor),
+            };
+        }
+        self.rest = &self.rest[SOME.len()..];
+        let read = self.below(|reader| visitor.visit_some(reader));
+        // an untagged enum keeps any item, and can refuse it later
+        if read.is_err() || request == Request::Any {
+            self.suspect = Some(name);
+        }
+        read
+    }
+
     /// Reads the JSON of a `RawValue`.
     fn raw(&mut self) -> Unpacked<&'b str> {
         self.rest = &self.rest[RAW_HEAD.len() + RAW.len()..];
@@ -135,6 +189,7 @@ impl<'b> Reader<'b> {
 
     /// Reads the next item as a value.
     pub(super) fn value(&mut self) -> Unpacked<Value> {
+        self.skip_somes();
         if self.is_embedded() || self.is_raw() {
             let limits = Limits { bytes: usize::MAX, depth: self.levels, values: self.values, ..Limits::default() };
             let value = if self.is_raw() {
@@ -164,6 +219,9 @@ impl<'b> Reader<'b> {
             major::MAP => self.container(|entries| {
                 let mut object = Object::new();
                 while entries.has_next()? {
+                    if dec::if_major(entries.reader.peek()?) != major::STRING {
+                        return Err(ConversionError::found("a key", entries.reader.value()?.type_name()));
+                    }
                     object.insert(entries.reader.item::<&str>()?, entries.reader.value()?);
                 }
                 Ok(object.into())
@@ -209,6 +267,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
                 visitor.visit_unit()
             }
             _ if self.is_embedded() => as_value!(self.deserialize_any(visitor)),
+            _ if self.rest.starts_with(&SOME) => self.tagged_some(visitor, Request::Any),
             _ => Err(malformed(format_args!("no item begins with {first:#04x}"))),
         }
     }
@@ -235,6 +294,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
                 visitor.visit_none()
             }
             _ if self.is_embedded() => as_value!(self.deserialize_option(visitor)),
+            _ if self.rest.starts_with(&SOME) => self.tagged_some(visitor, Request::Option),
             _ => visitor.visit_some(self),
         }
     }
@@ -363,7 +423,11 @@ impl<'de> MapAccess<'de> for CollectionAccess<'_, '_> {
         let expected = self.fields.get(self.index as usize - 1).filter(|field| self.reader.skip_text(field));
         self.key = match expected {
             Some(field) => field,
-            None => self.reader.item()?,
+            None if dec::if_major(self.reader.peek()?) == major::STRING => self.reader.item()?,
+            None => {
+                self.key = "";
+                return seed.deserialize(&mut *self.reader).map(Some);
+            }
         };
         seed.deserialize(KeyDeserializer(self.key)).map(Some)
     }

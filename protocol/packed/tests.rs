@@ -104,6 +104,62 @@ fn numbers_keep_their_kind_and_sign() {
 }
 
 #[test]
+#[expect(clippy::option_option, reason = "these are tested")]
+fn options_in_options_and_keys_of_any_type_arrive_unchanged() {
+    #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+    struct Mark;
+    #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+    enum Place {
+        Home,
+        Cell { row: u8 },
+    }
+    #[derive(Debug, Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Buffered {
+        Patch { name: Option<Option<String>>, cells: BTreeMap<(u8, u8), u8> },
+    }
+    survives(&[None, Some(None), Some(Some(None)), Some(Some(Some(()))), None]);
+    survives(&(Some(Mark), Some(json!(null)), Some(Value::Null), Some(Some(0))));
+    survives(&BTreeMap::from([((1, "a".to_owned()), Some(())), ((2, String::new()), None)]));
+    survives(&BTreeMap::from([(Place::Home, 1), (Place::Cell { row: 2 }, 2)]));
+    survives(&BTreeMap::from([(None, vec![1_u8]), (Some(7), vec![])]));
+    survives(&BTreeMap::from([(vec![1_u8, 2], Mark), (vec![], Mark)]));
+    survives(&Buffered::Patch { name: Some(None), cells: [((1, 2), 3)].into() });
+}
+
+#[test]
+#[expect(clippy::option_option, reason = "these are tested")]
+fn a_field_that_tells_absent_from_null_by_itself_is_read_beside_plain_options() {
+    fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Option<u8>>, D::Error> {
+        Option::deserialize(deserializer).map(Some)
+    }
+    #[derive(Debug, Serialize, Deserialize)]
+    struct Patch {
+        #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+        age: Option<Option<u8>>,
+    }
+    #[derive(Debug, Serialize, Deserialize)]
+    #[serde(tag = "kind")]
+    enum Buffered {
+        Patch(Patch),
+    }
+    let patches = [None, Some(None), Some(Some(1))].map(|age| Patch { age });
+    survives(&(Some(None::<u8>), patches, Some(None::<u8>)));
+    survives(&Buffered::Patch(Patch { age: Some(None) }));
+    assert_eq!(Packed::new(&Some(None::<u8>)).unwrap().read::<Option<u8>>(), Ok(None));
+}
+
+#[test]
+fn values_and_stored_values_have_only_what_json_has() {
+    assert_eq!(Packed::new(&Some(Some(()))).unwrap().to_value(), Ok(Value::Null));
+    assert_eq!(Packed::stored(&Some(Some(()))).unwrap().bytes(), [0xf6]);
+    let cells = BTreeMap::from([((1, 2), 3)]);
+    let why = Value::from_serialize(&cells).unwrap_err();
+    assert_eq!(Packed::stored(&cells), Err(why.clone()));
+    assert_eq!(Packed::new(&cells).unwrap().to_value(), Err(why));
+}
+
+#[test]
 fn a_byte_takes_a_byte() {
     let bytes = vec![200_u8; 2_000_000];
     let packed = Packed::new(&bytes).unwrap();
@@ -150,6 +206,7 @@ fn errors_name_the_field_as_they_do_for_values() {
 fn reading_is_bounded_in_depth_and_in_values() {
     let why = |bytes: Vec<u8>| Packed::from(Bytes::from(bytes)).read::<serde_json::Value>().unwrap_err().to_string();
     assert!(why(vec![0x81; 100_000]).contains("128 levels"));
+    assert!(why(write::SOME.repeat(100_000)).contains("end too early"));
     assert!(why([vec![0x9f], vec![0xf6; 1_000_001], vec![0xff]].concat()).contains("1000000 values"));
     assert!(why(vec![0x9b, 0x7f, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff]).contains("end too early"));
 }

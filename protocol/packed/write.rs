@@ -4,7 +4,7 @@ use std::{any::type_name, ops::Range};
 
 use cbor4ii::core::{
     enc::{self, Encode},
-    types,
+    marker, types,
 };
 use serde::ser::{self, Error as _, Impossible, Serialize};
 
@@ -26,13 +26,24 @@ type Written = Result<(), ConversionError>;
 /// The head of an embedded [`Value`]: the tag for embedded JSON.
 pub(super) const EMBEDDED: [u8; 3] = [0xd9, 0x01, 0x06];
 
+/// The tag for a `Some` that would look like `None`. Only nodes read it, so its number is not registered.
+pub(super) const SOME: [u8; 2] = [0xd8, 0xc7];
+
+/// What the bytes can tell apart.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Model {
+    Rust,
+    /// `Some(None)` is `None`, and a key is text.
+    Json,
+}
+
 /// The first byte of an array or map of unknown length has these bits set, and [`BREAK`] ends it.
 const UNKNOWN_LENGTH: u8 = 0x1f;
 const BREAK: u8 = 0xff;
 
 /// Returns `head`, followed by a value.
 pub(super) fn after<T: Serialize + ?Sized>(head: &[u8], value: &T) -> Result<Vec<u8>, ConversionError> {
-    reusing(Vec::new(), head, value)
+    reusing(Vec::new(), head, value, Model::Rust)
 }
 
 /// Returns `head`, followed by `value`. Reuses the memory of `buffer`, if that has any.
@@ -40,13 +51,15 @@ pub(super) fn reusing<T: Serialize + ?Sized>(
     mut buffer: Vec<u8>,
     head: &[u8],
     value: &T,
+    model: Model,
 ) -> Result<Vec<u8>, ConversionError> {
     buffer.clear();
     // a guess: most messages fit, so that they are not copied while they grow
-    let mut writer = ByteWriter(if buffer.capacity() == 0 { Vec::with_capacity(192) } else { buffer });
-    writer.0.extend_from_slice(head);
+    let bytes = if buffer.capacity() == 0 { Vec::with_capacity(192) } else { buffer };
+    let mut writer = ByteWriter { bytes, model };
+    writer.bytes.extend_from_slice(head);
     value.serialize(&mut writer)?;
-    Ok(writer.0)
+    Ok(writer.bytes)
 }
 
 /// Returns whether a value is read back unchanged from the items of CBOR. These are many times shorter than its typed form.
@@ -62,14 +75,17 @@ fn is_native(value: &Value) -> bool {
     }
 }
 
-struct ByteWriter(Vec<u8>);
+struct ByteWriter {
+    bytes: Vec<u8>,
+    model: Model,
+}
 
 impl enc::Write for ByteWriter {
     type Error = !;
 
     #[inline]
     fn push(&mut self, bytes: &[u8]) -> Result<(), !> {
-        self.0.extend_from_slice(bytes);
+        self.bytes.extend_from_slice(bytes);
         Ok(())
     }
 }
@@ -83,14 +99,14 @@ impl ByteWriter {
     /// Begins an array or a map.
     #[inline]
     fn open(&mut self, kind: ContainerKind, length: Option<usize>) -> Result<Container<'_>, ConversionError> {
-        let start = self.0.len();
+        let start = self.bytes.len();
         let written = match kind {
             ContainerKind::Array => types::Array::bounded(length.unwrap_or(0), self),
             ContainerKind::Map => types::Map::bounded(length.unwrap_or(0), self),
         };
         written.map_err(ConversionError::custom)?;
         Ok(Container {
-            head: start..self.0.len(),
+            head: start..self.bytes.len(),
             stated: length.unwrap_or(0),
             count: 0,
             key: Text::default(),
@@ -162,7 +178,7 @@ impl<'w> ser::Serializer for &'w mut ByteWriter {
 
     fn serialize_bytes(self, bytes: &[u8]) -> Written {
         // the fields that follow must not make the vector copy the bytes again
-        self.0.reserve(bytes.len() + 256);
+        self.bytes.reserve(bytes.len() + 256);
         self.item(types::Bytes(bytes))
     }
 
@@ -171,7 +187,13 @@ impl<'w> ser::Serializer for &'w mut ByteWriter {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Written {
-        value.serialize(self)
+        let start = self.bytes.len();
+        value.serialize(&mut *self)?;
+        let content = &self.bytes[start..];
+        if (content == [marker::NULL] || content.starts_with(&SOME)) && self.model == Model::Rust {
+            self.bytes.splice(start..start, SOME);
+        }
+        Ok(())
     }
 
     fn serialize_unit(self) -> Written {
@@ -195,7 +217,7 @@ impl<'w> ser::Serializer for &'w mut ByteWriter {
             return self.native(&value);
         }
         let text = wire::encode_within(&value, PASSAGE).map_err(ConversionError::custom)?;
-        self.0.extend_from_slice(&EMBEDDED);
+        self.bytes.extend_from_slice(&EMBEDDED);
         self.serialize_bytes(text.as_bytes())
     }
 
@@ -315,7 +337,7 @@ impl Container<'_> {
     /// Writes a number in place of the struct as which serde_json passes its text.
     #[cold]
     fn replace_by_number(&mut self, text: &str) -> Written {
-        self.writer.0.truncate(self.head.start);
+        self.writer.bytes.truncate(self.head.start);
         let writer = &mut *self.writer;
         match (text.parse::<u64>(), text.parse::<i64>()) {
             (Ok(unsigned), _) => unsigned.serialize(writer),
@@ -328,7 +350,7 @@ impl Container<'_> {
     #[inline]
     fn close(self) -> Written {
         if self.count != self.stated {
-            let bytes = &mut self.writer.0;
+            let bytes = &mut self.writer.bytes;
             bytes[self.head.start] |= UNKNOWN_LENGTH;
             bytes.drain(self.head.start + 1..self.head.end);
             bytes.push(BREAK);
@@ -370,8 +392,17 @@ impl ser::SerializeMap for Container<'_> {
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Written {
         self.count += 1;
-        self.key = key_text(key)?;
-        self.writer.item(self.key.as_str())
+        match key_text(key) {
+            Ok(text) => {
+                self.key = text;
+                self.writer.item(self.key.as_str())
+            }
+            Err(why) if self.writer.model == Model::Json => Err(why),
+            Err(_) => {
+                self.key = Text::default();
+                key.serialize(&mut *self.writer)
+            }
+        }
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Written {
