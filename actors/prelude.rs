@@ -8,9 +8,9 @@ pub use crate::{
     lifecycle::{Part, PartReport, Phase, Progress},
     local::membership::{self, Event, Events},
     offer::{
-        AllMembers, AllMembersAddr, AnyOffer, GroupActor, GroupAddr, Idempotent, Incoming, Named, Offer, OfferChanges,
-        OneMember, OneMemberAddr, PerKey, Provider, Reducible, RemoteAddr, RemoteMessage, RemoteRecipient, Scoped,
-        Singleton, Term, TextError, Tie, TieEnd, WithTextError,
+        AllMembers, AllMembersAddr, AnyOffer, GroupActor, GroupAddr, Idempotent, IdempotentAddr, Incoming, Named,
+        Offer, OfferChanges, OneMember, OneMemberAddr, PerKey, Provider, Reducible, RemoteAddr, RemoteMessage,
+        RemoteRecipient, Scoped, Singleton, Term, TextError, Tie, TieEnd, WithTextError,
     },
     script::Script,
     service::{Scope, Service},

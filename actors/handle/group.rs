@@ -18,6 +18,7 @@ use crate::{
         fan_out::{call_all_members, call_members},
         leavers::Leavers,
     },
+    runtime::departure::departing,
     wiring::caller::Caller,
 };
 
@@ -190,7 +191,8 @@ impl Group {
         let remote = Remote::new(service, method);
         let leavers = Leavers::from_now(&caller);
         let mut answers =
-            call_all_members(&caller, self.gid()?, &members, &remote, arguments.into_arguments()?).await?;
+            call_all_members(&caller, self.gid()?, &members, &remote, departing(|| arguments.into_arguments())?)
+                .await?;
         let mut replies = GroupReply::default();
         while let Some((sid, reply)) = answers.next().await {
             replies.insert(sid, reply.and_then(|answer| answer.read()));
@@ -224,7 +226,7 @@ impl Group {
     ) -> Result<Answers<T>, CallError> {
         let caller = self.caller.once_joined(self.gid()?).await?;
         let members = caller.members(self.gid()?).await?;
-        let arguments = arguments.into_arguments()?;
+        let arguments = departing(|| arguments.into_arguments())?;
         let remote = Remote::new(service, method);
         check_for_many(&caller.wiring().cluster.facts.known(), self.gid()?, &remote, arguments.first())?;
         let (replies, asked) = call_members(&caller, self.gid()?, &members, &remote, arguments).await;

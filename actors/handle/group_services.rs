@@ -12,7 +12,7 @@ use chinwag_protocol::{
 };
 
 use super::group::Group;
-use crate::wiring::messages::Enter;
+use crate::{runtime::departure::departing, wiring::messages::Enter};
 
 impl Group {
     /// The service `comm` of the group, which calls every member.
@@ -121,7 +121,7 @@ impl GroupComm<'_> {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn send(&self, arguments: impl IntoArguments, remote: &Remote) -> Result<GroupReply, CallError> {
-        let arguments = Value::from(arguments.into_arguments()?);
+        let arguments = Value::from(departing(|| arguments.into_arguments())?);
         self.0.each("comm", "send", vec![arguments, remote.to_value()]).await
     }
 }
@@ -472,7 +472,7 @@ impl GroupGossip<'_> {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn send(&self, arguments: impl IntoArguments, remote: &Remote) -> Result<GroupReply, CallError> {
-        let message = Value::from(arguments.into_arguments()?);
+        let message = Value::from(departing(|| arguments.into_arguments())?);
         self.0.each("gossip", "send", vec![message, remote.to_value()]).await
     }
 
@@ -497,7 +497,7 @@ impl GroupGossip<'_> {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn send_replayed(&self, arguments: impl IntoArguments, remote: &Remote) -> Result<GroupReply, CallError> {
-        let message = Value::from(arguments.into_arguments()?);
+        let message = Value::from(departing(|| arguments.into_arguments())?);
         let options = Value::Object([("replay", true)].into_iter().collect());
         self.0.each("gossip", "send", vec![message, remote.to_value(), options]).await
     }

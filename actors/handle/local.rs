@@ -13,7 +13,7 @@ use chinwag_protocol::{
 
 #[cfg(doc)]
 use super::NodeHandle;
-use crate::{cluster::listing::Standing, limits::load::Load, wiring::caller::Caller};
+use crate::{cluster::listing::Standing, limits::load::Load, runtime::departure::departing, wiring::caller::Caller};
 
 /// The service `groups` of a node: its map of groups. Returned by [`NodeHandle::groups`].
 ///
@@ -513,11 +513,11 @@ impl<'a> LocalComm<'a> {
     pub async fn send(&self, arguments: impl IntoArguments, remote: &Remote) -> Result<Value, CallError> {
         let Some(node) = &remote.node else {
             // the service refuses a remote without a node, with the error that a call from elsewhere gets
-            let arguments = Value::from(arguments.into_arguments()?);
+            let arguments = Value::from(departing(|| arguments.into_arguments())?);
             return self.0.call_local("comm", "send", vec![arguments, remote.to_value()]).await;
         };
         // this does what the service does, without turning the arguments into values and reading them back
-        let arguments = arguments.into_arguments()?;
+        let arguments = departing(|| arguments.into_arguments())?;
         let call = Call::new(remote.gid.clone(), remote.service.as_str(), remote.method.as_str(), arguments);
         let _work = self.0.delay_drain();
         Ok(self.0.call_on(node, call).await?.into_value())

@@ -26,6 +26,7 @@ use crate::{
         fan_out::call_all_members,
         leavers::Leavers,
     },
+    runtime::eager::begun,
     wiring::reading::reading,
 };
 
@@ -82,7 +83,11 @@ impl<M: RemoteMessage> AllMembers<M> {
     /// assert_eq!(totals.values[&node.sid()], 3);
     /// # Ok(()) });
     /// ```
-    pub async fn send(&self, message: M) -> Result<GroupReply<M::Result>, CallError> {
+    pub fn send(&self, message: M) -> impl Future<Output = Result<GroupReply<M::Result>, CallError>> + use<M> {
+        begun(AllMembers(self.0.clone()).send_to_all(message))
+    }
+
+    async fn send_to_all(self, message: M) -> Result<GroupReply<M::Result>, CallError> {
         let address = self.0.once_joined().await?;
         let actor = &address.0;
         let offering = actor.offering()?;

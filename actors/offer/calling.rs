@@ -24,6 +24,7 @@ use crate::{
     handle::NodeHandle,
     outbound::typed,
     runtime::{
+        departure::departing,
         errors::{crashed, deadline_exceeded, has_stopped},
         time_limit::{LazyTimer, TimeLimit},
         work::WorkToken,
@@ -93,7 +94,7 @@ impl Endpoint {
                 };
                 return Ok(Calling::Here(sent.ok_or_else(|| has_stopped(&self.to))?, wait));
             }
-            payload.packed = Some(Packed::new(&message).map_err(|why| self.to.unwritable(why))?);
+            payload.packed = Some(departing(|| Packed::new(&message)).map_err(|why| self.to.unwritable(why))?);
         }
         self.send_packed(caller, &mut payload.packed, payload.is_kept).map(Calling::Packed)
     }

@@ -37,7 +37,7 @@ use crate::{
         vacancy::InstanceSearch,
     },
     request::options,
-    runtime::watch,
+    runtime::{departure::departing, watch},
     wiring::{
         caller::Caller,
         messages::Broadcast,
@@ -389,11 +389,11 @@ impl<M: RemoteMessage> GroupActor<M> {
         self.0.caller.refuse_new_work()?;
         wiring.check_inside(self.0.gid()?)?;
         if !offering.unknown.is_empty() {
-            let message = Value::from_serialize(&message).map_err(unsendable)?;
+            let message = departing(|| Value::from_serialize(&message)).map_err(unsendable)?;
             self.rumor_of(message.clone()).size_within(wiring.settings.transfer_bytes)?;
             return Ok(RumorForm::Value(message));
         }
-        let message = Packed::write(&message).map_err(unsendable)?;
+        let message = departing(|| Packed::write(&message)).map_err(unsendable)?;
         // such a letter is a bundle of its own, and any bundle of shorter ones fits
         if message.len() > MOST_BYTES {
             let letters = vec![self.letter_of(message.clone())];
@@ -475,7 +475,7 @@ impl<M: RemoteMessage> GroupActor<M> {
 }
 
 pub(super) fn pack<M: Serialize>(message: &M) -> Result<Packed, CallError> {
-    Packed::new(message).map_err(unsendable)
+    departing(|| Packed::new(message)).map_err(unsendable)
 }
 
 pub(super) fn unsendable(why: ConversionError) -> CallError {

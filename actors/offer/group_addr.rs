@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt, marker::PhantomData, sync::Arc, time::Dura
 
 use actix::Message;
 use chinwag_protocol::{
-    call::{CallError, GroupReply},
+    call::{Aggregate, CallError, GroupReply},
     identity::NodeAddr,
     sync::Mutex,
     value::{Text, Value},
@@ -15,9 +15,13 @@ use super::{
     group::{ActorInGroup, GroupActor},
     one_member::{Chooser, OneMember},
     receiver::RemoteMessage,
-    whole_actor::{RemoteAddr, Takes},
+    reduce::Reducible,
+    whole_actor::{RemoteAddr, TakenBy},
 };
-use crate::{cluster::providers::Provider, handle::Group};
+use crate::{
+    cluster::providers::Provider,
+    handle::{Answers, Group},
+};
 
 /// The address of an actor of the type `A` that members of a group offer. Returned by [`Group::addr`].
 ///
@@ -91,11 +95,11 @@ impl<A> GroupAddr<A> {
     }
 
     /// Returns the address for one type of message, which has further ways to send it.
-    pub fn for_message<M>(&self) -> GroupActor<A::Sent>
+    pub fn for_message<M>(&self) -> GroupActor<M::Sent>
     where
-        A: Takes<M>,
+        M: TakenBy<A>,
     {
-        self.0.address(A::METHOD)
+        self.0.address(M::METHOD)
     }
 
     /// Returns the same address, for members whose tag `name` has this value.
@@ -118,12 +122,13 @@ impl<A> GroupAddr<A> {
         OneMemberAddr { actor: self.clone(), chooser: Chooser::by_key(key) }
     }
 
-    /// The actor of a key, if the members host [one for each](Group::per_key). Its first message starts it.
+    /// The actor of a key, if the members host [one for each](Group::per_key). Its first message starts it. The key is the text of
+    /// any value, such as a number or a `Uuid`.
     ///
     /// The address follows the key from host to host. It can travel in messages, and is equal to every other address of the key.
     #[must_use]
-    pub fn key(&self, key: impl Into<Text>) -> RemoteAddr<A> {
-        self.0.group.key_addr(&self.0.name, key.into())
+    pub fn key(&self, key: impl fmt::Display) -> RemoteAddr<A> {
+        self.0.group.key_addr(&self.0.name, key.to_string().into())
     }
 
     /// Every member that offers the actor.
@@ -144,7 +149,7 @@ impl<A> GroupAddr<A> {
     /// As [`GroupActor::gossip`].
     pub async fn gossip<M>(&self, message: M) -> Result<(), CallError>
     where
-        A: Takes<M>,
+        M: TakenBy<A>,
     {
         self.for_message::<M>().gossip(message.into()).await
     }
@@ -155,7 +160,7 @@ impl<A> GroupAddr<A> {
     /// As [`GroupActor::spread`].
     pub async fn spread<M>(&self, message: M) -> Result<(), CallError>
     where
-        A: Takes<M>,
+        M: TakenBy<A>,
     {
         self.for_message::<M>().spread(message.into()).await
     }
@@ -192,12 +197,18 @@ pub struct OneMemberAddr<A> {
 }
 
 impl<A> OneMemberAddr<A> {
-    /// Returns the address for one type of message, which can be [idempotent](OneMember::idempotent), or become a `Recipient`.
-    pub fn for_message<M>(&self) -> OneMember<A::Sent>
+    /// Returns the address for one type of message, which can become a `Recipient`.
+    pub fn for_message<M>(&self) -> OneMember<M::Sent>
     where
-        A: Takes<M>,
+        M: TakenBy<A>,
     {
         OneMember { actor: self.actor.for_message::<M>(), chooser: self.chooser.clone() }
+    }
+
+    /// Returns the address for messages that several members may perform, as [`OneMember::idempotent`] does.
+    #[must_use]
+    pub fn idempotent(&self) -> IdempotentAddr<A> {
+        IdempotentAddr(self.clone())
     }
 
     /// Returns the same address, whose messages have this much time.
@@ -206,16 +217,16 @@ impl<A> OneMemberAddr<A> {
         OneMemberAddr { actor: self.actor.clone(), chooser: self.chooser.with_deadline(deadline) }
     }
 
-    /// Sends a message, and waits for the result.
+    /// Sends a message now, and returns the future of its result.
     ///
     /// # Errors
     /// As [`OneMember::send`].
     pub fn send<M>(
         &self,
         message: M,
-    ) -> impl Future<Output = Result<<A::Sent as Message>::Result, CallError>> + Send + use<A, M>
+    ) -> impl Future<Output = Result<<M::Sent as Message>::Result, CallError>> + Send + use<A, M>
     where
-        A: Takes<M>,
+        M: TakenBy<A>,
     {
         self.for_message::<M>().send(message.into())
     }
@@ -226,7 +237,7 @@ impl<A> OneMemberAddr<A> {
     /// As [`OneMember::do_send`].
     pub fn do_send<M>(&self, message: M) -> Result<(), CallError>
     where
-        A: Takes<M>,
+        M: TakenBy<A>,
     {
         self.for_message::<M>().do_send(message.into())
     }
@@ -237,13 +248,61 @@ impl<A> OneMemberAddr<A> {
     /// As [`OneMember::tell`].
     pub fn tell<M>(&self, message: M) -> impl Future<Output = Result<(), CallError>> + Send + use<A, M>
     where
-        A: Takes<M>,
+        M: TakenBy<A>,
     {
         self.for_message::<M>().tell(message.into())
     }
 }
 
+/// One member for each message, and another one if that fails or takes long. Returned by [`OneMemberAddr::idempotent`].
+pub struct IdempotentAddr<A>(OneMemberAddr<A>);
+
+impl<A> IdempotentAddr<A> {
+    /// Sends a message now, and returns the future of its first result.
+    ///
+    /// # Errors
+    /// As [`Idempotent::send`](super::Idempotent::send).
+    pub fn send<M>(
+        &self,
+        message: M,
+    ) -> impl Future<Output = Result<<M::Sent as Message>::Result, CallError>> + Send + use<A, M>
+    where
+        M: TakenBy<A, Sent: Clone>,
+    {
+        self.0.for_message::<M>().idempotent().send(message.into())
+    }
+}
+
 /// Every member that offers an actor. Returned by [`GroupAddr::all`].
+///
+/// ```
+/// # use chinwag_actors::prelude as chinwag;
+/// use actix::{Actor, Context, Handler, Message};
+/// use chinwag::{Offer, Reducible};
+/// use serde::{Deserialize, Serialize};
+///
+/// #[derive(Message, Serialize, Deserialize)]
+/// #[rtype(result = "u32")]
+/// struct Count;
+/// impl Reducible for Count {
+///     fn reduce(one: u32, other: u32) -> u32 { one + other }
+/// }
+///
+/// struct Shelf;
+/// chinwag::takes!(Shelf: Count = "count");
+/// # impl Actor for Shelf { type Context = Context<Shelf>; }
+/// # impl Handler<Count> for Shelf {
+/// #     type Result = u32;
+/// #     fn handle(&mut self, _: Count, _: &mut Context<Shelf>) -> u32 { 3 }
+/// # }
+/// # chinwag_actors::example::run(async |node, shop| {
+///
+/// node.offer(Offer::supervised("shelf", |_| Shelf).reduces::<Count>("count")).await?;
+/// let shelves = shop.addr::<Shelf>("shelf").all();
+/// assert_eq!(shelves.reduce(Count).await?.value, Some(3));
+/// assert!(shelves.ask(Count).await?.quorum(1).await.is_ok());
+/// # Ok(()) });
+/// ```
 pub struct AllMembersAddr<A>(GroupAddr<A>);
 
 impl<A> AllMembersAddr<A> {
@@ -251,11 +310,37 @@ impl<A> AllMembersAddr<A> {
     ///
     /// # Errors
     /// As [`AllMembers::send`](super::AllMembers::send).
-    pub async fn send<M>(&self, message: M) -> Result<GroupReply<<A::Sent as Message>::Result>, CallError>
+    pub fn send<M>(
+        &self,
+        message: M,
+    ) -> impl Future<Output = Result<GroupReply<<M::Sent as Message>::Result>, CallError>> + use<A, M>
     where
-        A: Takes<M>,
+        M: TakenBy<A>,
     {
-        self.0.for_message::<M>().all().send(message.into()).await
+        self.0.for_message::<M>().all().send(message.into())
+    }
+
+    /// Sends a message to every member, and returns their answers as they come.
+    ///
+    /// # Errors
+    /// As [`AllMembers::ask`](super::AllMembers::ask).
+    pub async fn ask<M>(&self, message: M) -> Result<Answers<<M::Sent as Message>::Result>, CallError>
+    where
+        M: TakenBy<A>,
+    {
+        self.0.for_message::<M>().all().ask(message.into()).await
+    }
+
+    /// Sends a message to every member, and reduces their results to one. The members have to offer it by
+    /// [`reduces`](super::Offer::reduces).
+    ///
+    /// # Errors
+    /// As [`AllMembers::reduce`](super::AllMembers::reduce).
+    pub async fn reduce<M>(&self, message: M) -> Result<Aggregate<Option<<M::Sent as Message>::Result>>, CallError>
+    where
+        M: TakenBy<A, Sent: Reducible>,
+    {
+        self.0.for_message::<M>().all().reduce(message.into()).await
     }
 }
 
@@ -287,5 +372,11 @@ impl<A> fmt::Debug for OneMemberAddr<A> {
 impl<A> fmt::Debug for AllMembersAddr<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("AllMembersAddr").field(&self.0).finish()
+    }
+}
+
+impl<A> fmt::Debug for IdempotentAddr<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("IdempotentAddr").field(&self.0).finish()
     }
 }

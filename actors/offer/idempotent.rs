@@ -1,10 +1,12 @@
 //! [`Idempotent`]: messages that several members may perform.
 
+use std::{future::poll_fn, pin::pin, task::Poll};
+
 use chinwag_protocol::call::CallError;
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use tokio::{
     runtime::Handle,
-    time::{Instant, timeout_at},
+    time::{Instant, sleep_until},
 };
 
 use super::{
@@ -13,7 +15,10 @@ use super::{
     one_member::{Chooser, OneMember},
     receiver::RemoteMessage,
 };
-use crate::outbound::attempts::{Attempts, Retry};
+use crate::{
+    outbound::attempts::{Attempts, Retry},
+    runtime::eager::begun,
+};
 
 /// One member for each message, or another one if that fails. Returned by [`OneMember::idempotent`].
 ///
@@ -66,7 +71,7 @@ impl<M: RemoteMessage + Clone> Idempotent<M> {
     /// ```
     pub fn send(&self, message: M) -> impl Future<Output = Result<M::Result, CallError>> + Send + use<M> {
         let OneMember { actor, chooser } = self.0.clone();
-        async move {
+        begun(async move {
             let mut search = chooser.search(&actor.0);
             loop {
                 let offering = actor.0.offering_for(chooser.needs(), &mut search).await?;
@@ -76,7 +81,7 @@ impl<M: RemoteMessage + Clone> Idempotent<M> {
                     return result;
                 }
             }
-        }
+        })
     }
 }
 
@@ -107,8 +112,17 @@ async fn hedge<M: RemoteMessage + Clone>(
 
 /// Waits until an instant for a result. A thread without a runtime has no timers, and waits for the result alone.
 async fn until<T>(instant: Instant, result: impl Future<Output = T>) -> Option<T> {
-    match Handle::try_current() {
-        Ok(_) => timeout_at(instant, result).await.ok(),
-        Err(_) => Some(result.await),
-    }
+    let mut result = pin!(result);
+    let mut timer = None;
+    poll_fn(|task| {
+        if let Poll::Ready(result) = result.as_mut().poll(task) {
+            return Poll::Ready(Some(result));
+        }
+        // the first poll can come before its caller has entered a runtime
+        if Handle::try_current().is_err() {
+            return Poll::Pending;
+        }
+        timer.get_or_insert_with(|| Box::pin(sleep_until(instant))).poll_unpin(task).map(|()| None)
+    })
+    .await
 }

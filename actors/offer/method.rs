@@ -26,7 +26,7 @@ use crate::{
     delivery::{Body, Handling, Outcome, Sent, Unread, Wanted, Written},
     handle::NodeHandle,
     request::{Request, Response},
-    runtime::errors::stopping,
+    runtime::{departure::departing, errors::stopping},
     service::Scope,
     wiring::node_wiring::NodeWiring,
 };
@@ -94,8 +94,8 @@ fn writing<R: Serialize + DeserializeOwned + Send + 'static>(sent: Sent<R>, want
 fn write<R: Serialize + DeserializeOwned>(result: &R, wanted: Wanted) -> Outcome {
     match wanted {
         Wanted::Nothing => Packed::check_result(result).map(|()| Written::Nothing),
-        Wanted::Packed => Packed::of_result(result).map(Written::Packed),
-        Wanted::Answer => reply_from_result(result).map(Written::Answer),
+        Wanted::Packed => departing(|| Packed::of_result(result)).map(Written::Packed),
+        Wanted::Answer => departing(|| reply_from_result(result)).map(Written::Answer),
     }
 }
 

@@ -67,7 +67,7 @@ pub use self::{
     changes::OfferChanges,
     definition::{AnyOffer, Offer},
     group::GroupActor,
-    group_addr::{AllMembersAddr, GroupAddr, OneMemberAddr},
+    group_addr::{AllMembersAddr, GroupAddr, IdempotentAddr, OneMemberAddr},
     idempotent::Idempotent,
     keys::{KeyInstance, PerKey},
     method::Incoming,
@@ -77,7 +77,7 @@ pub use self::{
     singleton::{Singleton, Term},
     text_error::{FallibleMessage, TextError, WithTextError},
     tie::{Tie, TieEnd},
-    whole_actor::{ActorAddress, RemoteActor, RemoteAddr, Takes},
+    whole_actor::{ActorAddress, RemoteActor, RemoteAddr, TakenBy, Takes},
 };
 pub(crate) use self::{dismissing::ResidentsPart, keeper::keep, singletons_part::SingletonsPart};
 use self::{

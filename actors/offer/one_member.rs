@@ -30,7 +30,7 @@ use crate::{
         gauges::Gauges,
         vacancy::InstanceSearch,
     },
-    runtime::{supervise::Delivery, time_limit::TimeLimit},
+    runtime::{eager::begun, supervise::Delivery, time_limit::TimeLimit},
     wiring::outboxes::Pacing,
 };
 
@@ -232,8 +232,8 @@ impl<M: RemoteMessage> OneMember<M> {
         OneMember { actor: self.actor.clone(), chooser: self.chooser.with_deadline(deadline) }
     }
 
-    /// Sends a message, and waits for the result. A message that fails is only sent to another member if it was certainly not performed,
-    /// because its member is stopping, or for [`any`](GroupActor::any) also if the member cannot be reached. See
+    /// Sends a message now, and returns the future of its result. A message that fails is only sent to another member if it was certainly
+    /// not performed, because its member is stopping, or for [`any`](GroupActor::any) also if the member cannot be reached. See
     /// [`idempotent`](OneMember::idempotent) for other failures. A message for a singleton waits for its next instance, within its deadline.
     ///
     /// # Errors
@@ -256,7 +256,7 @@ impl<M: RemoteMessage> OneMember<M> {
     pub fn send(&self, message: M) -> impl Future<Output = Result<M::Result, CallError>> + Send + use<M> {
         let OneMember { actor, chooser } = self.clone();
         let mut payload = Payload::kept(message);
-        async move {
+        begun(async move {
             let mut search = chooser.search(&actor.0);
             loop {
                 let offering = actor.0.offering_for(chooser.needs(), &mut search).await?;
@@ -278,7 +278,7 @@ impl<M: RemoteMessage> OneMember<M> {
                     return result;
                 }
             }
-        }
+        })
     }
 
     /// Sends a message and waits for nothing, as [`RemoteRecipient::do_send`] does. It stays with the member that is chosen for it.

@@ -26,6 +26,7 @@ use crate::{
     },
     request::Origin,
     runtime::{
+        departure::departing,
         errors::{crashed, has_stopped},
         forwarding::wait_for_earlier,
         supervise::Delivery,
@@ -124,7 +125,8 @@ impl Endpoint {
         let (caller, local) = self.open()?;
         // The message is serialized if the actor is on another node, or is offered here with another type of message.
         let Some((way, address)) = local.as_ref().and_then(|local| local.way::<M>()) else {
-            let message = Packed::write_reusing(SPARE.take(), &message).map_err(|why| self.to.unwritable(why))?;
+            let message =
+                departing(|| Packed::write_reusing(SPARE.take(), &message)).map_err(|why| self.to.unwritable(why))?;
             return self.post(caller, message, pacing);
         };
         let context = caller.one_way_context()?;

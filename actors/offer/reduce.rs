@@ -14,7 +14,7 @@ use super::{
     group::{pack, unsendable},
     method,
 };
-use crate::outbound::fan_out::reduce_members;
+use crate::{outbound::fan_out::reduce_members, runtime::departure::departing};
 
 /// A message whose results become one on their way back, such as a sum. See [`AllMembers::reduce`].
 pub trait Reducible: RemoteMessage {
@@ -100,8 +100,10 @@ impl<M: Reducible> AllMembers<M> {
         }
         let members = Arc::new(actor.caller.members(gid).await?.among(called));
         let remote = Remote::new(actor.name.clone(), actor.method.clone());
-        let arguments =
-            crate::request::options::arguments(Value::from_serialize(&message).map_err(unsendable)?, &actor.with);
+        let arguments = crate::request::options::arguments(
+            departing(|| Value::from_serialize(&message)).map_err(unsendable)?,
+            &actor.with,
+        );
         let Aggregate { errors, value } =
             reduce_members(&actor.caller, gid, &members, &remote, arguments, Reduce::Own).await?;
         Ok(Aggregate { errors, value: fold::<M>(value)? })

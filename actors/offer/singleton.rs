@@ -29,6 +29,7 @@ use super::{
 use crate::{
     cluster::{offered::Offered, providers::name_in},
     handle::Group,
+    runtime::departure::departing,
     wiring::messages::AddOffer,
 };
 
@@ -299,7 +300,8 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
             Some(state) => restore(read_term(&term), state),
             None => make(read_term(&term)),
         };
-        self.offer = self.offer.with_last_look(construct, Arc::new(move |actor| heritage.save(&save(actor))));
+        self.offer =
+            self.offer.with_last_look(construct, Arc::new(move |actor| departing(|| heritage.save(&save(actor)))));
         self
     }
 

@@ -6,7 +6,7 @@
 //! ```text
 //! the end that travels                       the end that stays
 //! has been read        attach(its address) ->   monitors it
-//! has been written     detach(its address) ->   waits for the next one
+//! has left             detach(its address) ->   waits for the next one
 //! ```
 
 use std::{
@@ -44,6 +44,7 @@ use crate::{
     handle::NodeHandle,
     request::{Request, Response},
     runtime::{
+        departure::is_departing,
         turn::{hold_instance, is_moving},
         work::WorkToken,
     },
@@ -51,7 +52,7 @@ use crate::{
         caller::Caller,
         messages::{AddOffer, RemoveOffer},
         node_wiring::NodeWiring,
-        reading::reading_as,
+        reading::{read_once, reading_as},
     },
 };
 
@@ -84,12 +85,24 @@ pub struct Tie(Side);
 
 /// The end of a [`Tie`] that can travel in a message, or in the state of a key.
 ///
-/// Once it has been written, dropping it leaves the tie whole. The tie then breaks unless a node reads the end within 30 s.
+/// Once it has left in a message, dropping it leaves the tie whole. The tie then breaks unless a node reads the end within 30 s. Any other
+/// serialization, as for a snapshot, a map or a log line, has no effect on the tie, and writes an end that is broken.
 #[must_use = "the tie breaks when this is dropped"]
-pub struct TieEnd {
+pub struct TieEnd(Arc<EndCopy>);
+
+/// One copy of the end that travels.
+struct EndCopy {
     side: Side,
     other: Endpoint,
-    is_written: AtomicBool,
+    has_left: AtomicBool,
+}
+
+/// Where a copy of the travelling end comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum EndSource {
+    /// It is the first of its tie.
+    Made,
+    Read,
 }
 
 /// What the two ends have in common.
@@ -194,36 +207,37 @@ impl TieEnd {
     /// Does what [`Tie::when_broken`] does. The message does not travel with the end, so the actor of a key calls this again after a move.
     /// While the tie holds, that key does not count as idle.
     pub fn when_broken<M: Message<Result: Send> + Send + 'static>(&self, actor: impl Into<Recipient<M>>, message: M) {
-        self.side.when_broken(&actor.into(), message);
+        self.0.side.when_broken(&actor.into(), message);
     }
 
     /// Does what [`Tie::broken`] does.
     pub fn broken(&self) -> impl Future<Output = Down> + Send + use<> {
-        self.side.broken()
+        self.0.side.broken()
     }
 
     /// Returns whether this end knows that the tie is broken.
     pub fn is_broken(&self) -> bool {
-        self.side.is_broken()
+        self.0.side.is_broken()
     }
+}
 
+impl EndCopy {
     /// Creates an end on the node that `other` is bound to. Without such a node, the end is broken.
-    /// An end that `has_arrived` has been read, and is not the first of its tie.
-    fn new(other: Endpoint, has_arrived: bool) -> TieEnd {
+    fn new(other: Endpoint, source: EndSource) -> EndCopy {
         let (side, breaker, released) = Side::new();
         if let Ok(caller) = other.caller() {
             let wiring = caller.wiring().clone();
             // a node that has ended drops the breaker
-            let _ = caller.wiring().post(Box::pin(travel(wiring, other.clone(), has_arrived, breaker, released)));
+            let _ = caller.wiring().post(Box::pin(travel(wiring, other.clone(), source, breaker, released)));
         }
-        TieEnd { side, other, is_written: false.into() }
+        EndCopy { side, other, has_left: false.into() }
     }
 }
 
-impl Drop for TieEnd {
+impl Drop for EndCopy {
     fn drop(&mut self) {
         // a state whose constructor fails is offered again
-        if (*self.is_written.get_mut() || is_moving())
+        if (*self.has_left.get_mut() || is_moving())
             && let Some(release) = self.side.release.take()
         {
             // an error means that the tie is broken
@@ -235,18 +249,20 @@ impl Drop for TieEnd {
 impl Serialize for TieEnd {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // An end that a moving instance drops stays whole anyway. If the state cannot be written, the end stays here.
-        if !is_moving() {
-            self.is_written.store(true, Ordering::Relaxed);
+        if is_departing() && !is_moving() {
+            self.0.has_left.store(true, Ordering::Relaxed);
         }
         // a broken end must not attach again before the other one has heard of that
-        (!self.is_broken()).then_some(&self.other).serialize(serializer)
+        let travels = (is_departing() || is_moving()) && !self.is_broken();
+        travels.then_some(&self.0.other).serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for TieEnd {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TieEnd, D::Error> {
-        let has_arrived = true;
-        Ok(TieEnd::new(Option::deserialize(deserializer)?.unwrap_or_else(Endpoint::of_nobody), has_arrived))
+        let other = Option::deserialize(deserializer)?.unwrap_or_else(Endpoint::of_nobody);
+        let name = other.to.service().clone();
+        Ok(TieEnd(read_once(&name, || EndCopy::new(other, EndSource::Read))))
     }
 }
 
@@ -272,8 +288,7 @@ impl NodeHandle {
         // a node that has ended drops the breaker
         let _ = wiring.post(Box::pin(stay(wiring.clone(), name.clone(), breaker, released)));
         let stays = Endpoint::new(Some(Caller::new(wiring.clone())), &wiring.me, name, Text::default());
-        let has_arrived = false;
-        (Tie(side), TieEnd::new(stays, has_arrived))
+        (Tie(side), TieEnd(Arc::new(EndCopy::new(stays, EndSource::Made))))
     }
 }
 
@@ -341,13 +356,13 @@ fn method(wiring: &Arc<NodeWiring>, name: &str, news: fn(Endpoint) -> News, tell
 async fn travel(
     wiring: Arc<NodeWiring>,
     other: Endpoint,
-    has_arrived: bool,
+    source: EndSource,
     mut breaker: Breaker,
     mut released: Released,
 ) {
     let is_given_up = match released.try_recv() {
         // most new ends leave in a message at once
-        Ok(_) if !has_arrived => return,
+        Ok(_) if source == EndSource::Made => return,
         // The end has travelled on already, and gets its time anew. An error means that the tie is broken.
         Ok(_work) => {
             let own = Endpoint::new(None, &wiring.me, wiring.draw_name(), Text::default());

@@ -83,6 +83,22 @@ pub trait Takes<M> {
     type Sent: RemoteMessage + From<M>;
 }
 
+/// A message that actors of the type `A` [take](Takes).
+///
+/// If an actor takes only one message, the compiler would infer that one from a bound on the actor, and report any other as a mismatch of
+/// types. With a bound on the message, it says that [`takes!`](crate::takes) lacks it.
+pub trait TakenBy<A>: Sized {
+    /// As [`Takes::METHOD`].
+    const METHOD: &'static str;
+    /// As [`Takes::Sent`].
+    type Sent: RemoteMessage + From<Self>;
+}
+
+impl<A: Takes<M>, M> TakenBy<A> for M {
+    const METHOD: &'static str = A::METHOD;
+    type Sent = A::Sent;
+}
+
 /// An actor with a list of the messages that it takes, behind an address of the type `I`. [`takes!`](crate::takes) implements this.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` has no list of the messages that it takes from other nodes",
@@ -170,7 +186,7 @@ impl<A> RemoteAddr<A> {
     where
         A: Takes<M>,
     {
-        RemoteRecipient::new(self.0.with_method(A::METHOD))
+        self.recipient_of::<M>()
     }
 
     /// Returns an actix recipient for one type of message, as [`RemoteRecipient::recipient`] does.
@@ -181,6 +197,10 @@ impl<A> RemoteAddr<A> {
         self.remote_recipient::<M>().recipient()
     }
 
+    fn recipient_of<M: TakenBy<A>>(&self) -> RemoteRecipient<M::Sent> {
+        RemoteRecipient::new(self.0.with_method(M::METHOD))
+    }
+
     /// Sends a message now, and returns the future of its result.
     ///
     /// # Errors
@@ -188,11 +208,11 @@ impl<A> RemoteAddr<A> {
     pub fn send<M>(
         &self,
         message: M,
-    ) -> impl Future<Output = Result<<A::Sent as Message>::Result, CallError>> + Send + use<A, M>
+    ) -> impl Future<Output = Result<<M::Sent as Message>::Result, CallError>> + Send + use<A, M>
     where
-        A: Takes<M>,
+        M: TakenBy<A>,
     {
-        self.remote_recipient::<M>().send(message.into())
+        self.recipient_of::<M>().send(message.into())
     }
 
     /// Sends a message and waits for nothing.
@@ -201,9 +221,9 @@ impl<A> RemoteAddr<A> {
     /// As [`RemoteRecipient::do_send`].
     pub fn do_send<M>(&self, message: M) -> Result<(), CallError>
     where
-        A: Takes<M>,
+        M: TakenBy<A>,
     {
-        self.remote_recipient::<M>().do_send(message.into())
+        self.recipient_of::<M>().do_send(message.into())
     }
 
     /// Sends a message, and waits while the actor is too far behind.
@@ -212,9 +232,9 @@ impl<A> RemoteAddr<A> {
     /// As [`RemoteRecipient::tell`].
     pub fn tell<M>(&self, message: M) -> impl Future<Output = Result<(), CallError>> + Send + use<A, M>
     where
-        A: Takes<M>,
+        M: TakenBy<A>,
     {
-        self.remote_recipient::<M>().tell(message.into())
+        self.recipient_of::<M>().tell(message.into())
     }
 
     /// Returns the node that the actor is on.

@@ -2,6 +2,8 @@
 
 pub mod backoff;
 pub mod clock;
+pub(crate) mod departure;
+pub(crate) mod eager;
 pub(crate) mod errors;
 pub(crate) mod extensions;
 pub(crate) mod forwarding;

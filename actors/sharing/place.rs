@@ -16,6 +16,7 @@ use crate::{
     cluster::hub::{Hub, Machine},
     handle::Group,
     outbound::hubs::require_member,
+    runtime::departure::departing,
     telemetry::reports::MessageKind,
     wiring::{caller::Caller, node_wiring::NodeWiring, reading::reading},
 };
@@ -82,14 +83,19 @@ impl<M: Machine> NameInGroup<M> {
         require_member(&self.caller, hub).await.map(|()| hub)
     }
 
+    /// Serializes a value that stays, such as one of a map.
     pub(super) fn pack<T: Serialize>(&self, value: &T) -> Result<Packed, CallError> {
-        self.bytes_of(value).map(Packed::from_vec)
+        Packed::stored(value).map_err(|why| self.unwritable(why))
     }
 
+    /// Serializes a message.
     pub(super) fn bytes_of<T: Serialize>(&self, value: &T) -> Result<Vec<u8>, CallError> {
         let spare = self.spare.try_lock().map(|mut spare| mem::take(&mut *spare)).unwrap_or_default();
-        Packed::write_reusing(spare, value)
-            .map_err(|why| CallError::new(ErrorKind::BadArgument, format!("a value for {self}: {why}")))
+        departing(|| Packed::write_reusing(spare, value)).map_err(|why| self.unwritable(why))
+    }
+
+    fn unwritable(&self, why: impl fmt::Display) -> CallError {
+        CallError::new(ErrorKind::BadArgument, format!("a value for {self}: {why}"))
     }
 
     /// Keeps what [`bytes_of`](Self::bytes_of) has returned for its next call.

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use crate::{
     request::{Origin, Sender, Source, stub},
     runtime::{
+        departure::departing,
         errors::{crashed, stopping},
         time_limit::TimeLimit,
         work::WorkToken,
@@ -118,7 +119,7 @@ impl Caller {
 
     /// Calls a service of this node, or of a group that it knows.
     pub(crate) async fn call(&self, gid: Gid, service: &str, method: &str, arguments: impl IntoArguments) -> Reply {
-        let call = Call::new(gid, service, method, arguments.into_arguments()?);
+        let call = Call::new(gid, service, method, departing(|| arguments.into_arguments())?);
         let source = if self.origin.is_some() { Source::Nested } else { Source::Handle };
         self.wiring.dispatch(source, call.within(self.context()?)).await
     }

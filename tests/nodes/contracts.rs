@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 use crate::{sink::metrics, support::until};
 
 /// Is written into the journal. Its text makes it as large as a test needs.
-#[derive(Message, Serialize, Deserialize)]
+#[derive(Clone, Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 struct Entry(u32, String);
 
@@ -224,6 +224,25 @@ async fn any_mix_of_send_tell_and_do_send_keeps_its_order_at_any_size() {
         }
         assert!(join_all(calls).await.iter().all(Result::is_ok), "{way:?}");
         rig.expect_all(600).await;
+    }
+}
+
+#[actix::test]
+async fn every_kind_of_send_takes_its_place_when_it_is_called() {
+    for way in Way::all().filter(|way| way.is_named()) {
+        let rig = Rig::start(way).await;
+        rig.sender().ready().await.unwrap();
+        let journal = rig.sender().group("all").addr::<Journal>("journal");
+        journal.offered().await.unwrap();
+        let to_any = journal.any().send(entry(0));
+        let by_key = journal.by_key("a").send(entry(1));
+        let repeatable = journal.any().idempotent().send(entry(2));
+        rig.address.do_send(entry(3)).unwrap();
+        rig.expect_all(4).await;
+        assert_eq!([to_any.await, by_key.await, repeatable.await], [Ok(()), Ok(()), Ok(())]);
+        let to_all = journal.all().send(entry(4));
+        rig.expect_all(5).await;
+        assert_eq!(to_all.await.unwrap().values.len(), 1);
     }
 }
 

@@ -57,7 +57,12 @@ fn a_text_error_without_a_result() {
 
 fn a_message_that_the_actor_does_not_take(room: RemoteAddr<Room>) {
     // says: list the message in `chinwag::takes!(Room: ...)`
-    room.do_send::<Flush>(Flush);
+    room.do_send(Flush);
+}
+
+fn a_message_that_the_actor_of_a_group_does_not_take(group: Group) {
+    // says: list the message in `chinwag::takes!(Room: ...)`
+    group.addr::<Room>("room").any().send(Flush);
 }
 
 fn an_actor_without_a_list() {

@@ -78,8 +78,16 @@ struct RoomState {
     count: u32,
     members: Vec<(RemoteAddr<Session>, TieEnd)>,
     ballast: String,
-    /// It can be written only while it is empty.
-    pixels: BTreeMap<(u8, u8), u8>,
+    paint: Paint,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+enum Paint {
+    #[default]
+    Dry,
+    /// A state cannot be written with this.
+    #[serde(skip)]
+    Wet,
 }
 
 struct Room {
@@ -88,7 +96,7 @@ struct Room {
     journal: Journal,
     state: RoomState,
 }
-takes!(Room: Say = "say", Order = "order", Join = "join", Linger = "linger");
+takes!(Room: Say = "say", Order = "order", Join = "join", AnyJoin = "any_join", Linger = "linger");
 
 impl Actor for Room {
     type Context = Context<Room>;
@@ -140,6 +148,8 @@ enum Order {
     Panic,
     Grow(usize),
     Paint,
+    Snapshot,
+    Dismiss,
 }
 
 impl Handler<Order> for Room {
@@ -150,7 +160,13 @@ impl Handler<Order> for Room {
             Order::Count => {}
             Order::Stop => context.stop(),
             Order::Panic => panic!("on purpose"),
-            Order::Paint => drop(self.state.pixels.insert((0, 0), 0)),
+            Order::Paint => self.state.paint = Paint::Wet,
+            Order::Snapshot => {
+                let snapshot = serde_json::to_string(&self.state).unwrap();
+                drop(serde_json::from_str::<RoomState>(&snapshot).unwrap());
+                drop(Value::from_serialize(&self.state).unwrap());
+            }
+            Order::Dismiss => self.state.members.clear(),
             Order::Grow(bytes) => self.state.ballast = "x".repeat(bytes),
         }
         self.state.members.len()
@@ -179,6 +195,24 @@ impl Handler<Join> for Room {
     fn handle(&mut self, Join(session, end): Join, context: &mut Context<Room>) {
         end.when_broken(context.address(), Left(session.clone()));
         self.state.members.push((session, end));
+    }
+}
+
+/// serde reads the end for the first variant and drops it, if the name is missing.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+#[serde(untagged)]
+enum AnyJoin {
+    Named { end: TieEnd, session: RemoteAddr<Session>, name: String },
+    Plain { end: TieEnd, session: RemoteAddr<Session> },
+}
+
+impl Handler<AnyJoin> for Room {
+    type Result = ();
+
+    fn handle(&mut self, join: AnyJoin, context: &mut Context<Room>) {
+        let (AnyJoin::Named { end, session, .. } | AnyJoin::Plain { end, session }) = join;
+        self.handle(Join(session, end), context);
     }
 }
 

@@ -61,3 +61,58 @@ fn a_drain_tells_its_sessions_after_its_delay_and_delivers_both_ways_until_they_
         assert_eq!(node.not_handed_over(), BTreeMap::new());
     });
 }
+
+#[test]
+fn a_snapshot_of_an_end_has_no_effect_on_its_tie() {
+    run(cluster(1), rooms, async |net, _| {
+        let (session, tie) = Session::join(&net, 0, "a", SECOND).await;
+        session.room.send(Order::Snapshot).await.unwrap();
+        net.advance(60 * SECOND).await;
+        assert!(!tie.is_broken());
+        session.room.send(Order::Dismiss).await.unwrap();
+        assert!(net.until(SECOND, |_| tie.is_broken()).await);
+    });
+}
+
+#[test]
+fn an_end_that_a_map_has_stored_and_returned_has_no_effect_on_its_tie() {
+    run(cluster(1), rooms, async |net, _| {
+        let (tie, end) = net.node(0).tie();
+        let end = Arc::new(end);
+        let map = net.node(0).group("all").map::<String, Stored>("backups");
+        map.set("a", Stored::Shared(end.clone())).await.unwrap();
+        assert!(matches!(map.get("a"), Ok(Some(Stored::Read(copy))) if copy.is_broken()));
+        net.advance(60 * SECOND).await;
+        assert!(!tie.is_broken());
+        drop(end);
+        assert!(net.until(SECOND, |_| tie.is_broken()).await);
+    });
+}
+
+/// An end that is written without being given away.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum Stored {
+    #[serde(skip_deserializing, serialize_with = "write_shared")]
+    Shared(Arc<TieEnd>),
+    Read(TieEnd),
+}
+
+fn write_shared<S: serde::Serializer>(end: &TieEnd, serializer: S) -> Result<S::Ok, S::Error> {
+    end.serialize(serializer)
+}
+
+#[test]
+fn an_end_outlasts_the_variants_of_an_untagged_enum_that_do_not_fit() {
+    run(cluster(1), rooms, async |net, _| {
+        let room = room(&net, 0, "a");
+        let session = Session { heard: Arc::default(), room: room.clone(), closing_time: SECOND };
+        let session = net.node(0).remote_addr_of(net.on_thread(0, || session.start()).unwrap()).await.unwrap();
+        let (tie, end) = net.node(0).tie();
+        room.send(AnyJoin::Plain { end, session }).await.unwrap();
+        net.advance(60 * SECOND).await;
+        assert!(!tie.is_broken());
+        assert_eq!(room.send(Order::Dismiss).await, Ok(0));
+        assert!(net.until(SECOND, |_| tie.is_broken()).await);
+    });
+}
