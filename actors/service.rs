@@ -43,6 +43,7 @@ use crate::{
     handle::{Group, NodeHandle},
     request::{Invoke, ReplyFuture, Request, Response, ready, span::Span},
     runtime::{
+        departure::departing,
         errors::{crashed, unknown_method},
         guest,
         supervise::{Deliver as _, Supervised},
@@ -385,7 +386,8 @@ impl<S: 'static> Service<S> {
 
 /// Returns the reply of a method that has run.
 fn reply_of<R: Serialize, E: Into<CallError>>(result: Result<R, E>) -> Reply {
-    let reply = result.map_err(Into::into).and_then(|result| Ok(Answer::Value(Value::from_serialize(&result)?)));
+    let reply =
+        result.map_err(Into::into).and_then(|result| Ok(Answer::Value(departing(|| Value::from_serialize(&result))?)));
     reply.map_err(CallError::of_handler)
 }
 

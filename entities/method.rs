@@ -2,7 +2,7 @@
 
 use std::{any::Any, marker::PhantomData, panic::catch_unwind, rc::Rc};
 
-use chinwag::{CallError, ErrorKind};
+use chinwag::{CallError, ErrorKind, NodeHandle};
 use futures_util::future::LocalBoxFuture;
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -57,7 +57,8 @@ fn run<E: Entity, R: Serialize + DeserializeOwned>(
         let mut entity = entity.map_err(|why| unreadable(E::KIND, &effects.call.key, &why))?.unwrap_or_default();
         // The stored text can differ from this, for example by fields of a later version. A read must leave it alone.
         let before = write_state(&entity)?;
-        let answer = write("the answer", &handler(&mut entity, &mut Context(effects, PhantomData)).await)?;
+        let answer = handler(&mut entity, &mut Context(effects, PhantomData)).await;
+        let answer = NodeHandle::departing(move || write("the answer", &answer))?;
         check_size("the answer", &answer)?;
         let answer = answer::of_json::<R>(answer);
         let after = if is_refusal(&answer) { None } else { Some(write_state(&entity)?) };

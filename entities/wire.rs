@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, fmt::Display, time::Duration};
 
 use chinwag::{
-    CallError, ErrorKind, Limits, Named, Value,
+    CallError, ErrorKind, Limits, Named, NodeHandle, Value,
     protocol::wire::{DecodeError, decode_plain},
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -194,7 +194,8 @@ impl Envelope {
     /// Creates a call, which the sender has yet to number.
     pub(crate) fn new(key: &str, method: &str, message: &impl Serialize) -> Result<Envelope, CallError> {
         let check = |body: String| NonFinite::of(message, &body)?.check().map(|()| body);
-        let body = serde_json::to_string(message).and_then(check).map_err(|why| bad_message(method, why))?;
+        let body = NodeHandle::departing(|| serde_json::to_string(message).and_then(check));
+        let body = body.map_err(|why| bad_message(method, why))?;
         Ok(Envelope { key: key.to_owned(), method: method.to_owned(), body, ..Envelope::default() })
     }
 

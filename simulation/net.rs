@@ -276,7 +276,7 @@ impl Net {
             self.0.timeline.borrow_mut().retire(self.now(), index, !has_stopped);
         }
         self.chronicle(Occurrence::End { node: index, is_clean: has_stopped });
-        if self.lives(index) && (self.0.seeded > 0 || self.0.has_handlers) {
+        if self.lives(index) && (self.0.seeded > 0 || self.0.has_handlers || self.has_disk(index)) {
             let losses = Losses { was_killed: !has_stopped, ..Losses::of(&self.node(index), self.now()) };
             self.0.timeline.borrow_mut().losses.insert((index, life), losses);
         }

@@ -141,6 +141,12 @@ impl NodeHandle {
         crate::wiring::reading::reading(self.caller(), read)
     }
 
+    /// Runs code that serializes a message or an answer. The ends of ties in it travel along.
+    #[doc(hidden)]
+    pub fn departing<T>(write: impl FnOnce() -> T) -> T {
+        crate::runtime::departure::departing(write)
+    }
+
     /// Returns how many messages have failed since the node started. Unlike `status.get`, this still answers after its end.
     #[doc(hidden)]
     pub fn message_failures(&self) -> Vec<crate::telemetry::metrics::MessageFailures> {

@@ -39,6 +39,10 @@ impl NodeClock {
         self.hybrid.borrow_mut().read(self.local())
     }
 
+    pub(crate) fn unraised(&self) -> HybridTime {
+        self.hybrid.borrow().unraised(self.local())
+    }
+
     /// Returns what a message that leaves now says of this clock.
     pub(crate) fn reading(&self) -> ClockReading {
         self.hybrid.borrow_mut().reading(self.local())

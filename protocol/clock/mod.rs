@@ -136,6 +136,8 @@ pub struct HybridClock {
     /// The birth of the state that a former process has left.
     stored_birth: Option<HybridTime>,
     birth: Option<Birth>,
+    /// The uptime at the birth of the process.
+    born_at: Duration,
     has_heard_peer: bool,
 }
 
@@ -217,6 +219,7 @@ impl HybridClock {
     pub fn be_born(&mut self, now: LocalTime) {
         if self.birth.is_none() {
             self.latest = self.read(now);
+            self.born_at = now.uptime;
             let of_state = self.stored_birth.unwrap_or(self.latest);
             self.birth = Some(Birth { of_state, of_process: self.latest, certain: of_state });
         }
@@ -230,14 +233,19 @@ impl HybridClock {
     /// Notes what the first peer shows of a birth that only this node's clock has stamped. The birth itself does not move, because that
     /// peer's clock may be the wrong one.
     fn doubt_lone_birth(&mut self, now: LocalTime, reading: ClockReading) {
-        let own = self.corrected(now);
         let Some(birth) = self.birth.as_mut().filter(|_| self.stored_birth.is_none()) else { return };
-        let lag = reading.stamp.0.saturating_sub(own);
-        if lag >= whole_micros(MIN_CORRECTION) {
+        // the time of day may have been set since the birth
+        let by_peer = reading.stamp.saturating_sub(now.uptime.saturating_sub(self.born_at));
+        if by_peer.saturating_sub(MIN_CORRECTION) >= birth.of_state {
             // a raised clock stands still, so it does not show how long ago the birth was
             let is_raised = reading.stamp.saturating_sub(MAX_OWN_LEAD).0 > reading.of_day;
-            birth.certain = if is_raised { reading.stamp } else { HybridTime(birth.of_state.0.saturating_add(lag)) };
+            birth.certain = if is_raised { reading.stamp } else { by_peer };
         }
+    }
+
+    /// Returns the time now, as if no peer had raised the clock. It tells the age of a stamp better if one clock has been fast.
+    pub fn unraised(&self, now: LocalTime) -> HybridTime {
+        HybridTime(self.corrected(now))
     }
 
     /// Returns the median of the times of day. Of two medians the earlier one counts: messages raise a slow clock, and nothing lowers

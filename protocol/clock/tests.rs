@@ -66,6 +66,14 @@ fn a_time_that_leaves_no_room_for_later_ones_is_not_believed() {
 }
 
 #[test]
+fn a_lone_birth_is_in_doubt_although_its_slow_clock_was_set_before_the_first_peer_came() {
+    let mut clock = HybridClock::default();
+    clock.be_born(after(START - DAY, 0));
+    clock.hear(after(START, 10), shown(START + 10 * SECOND));
+    assert_eq!(clock.birth().unwrap().certain, HybridTime(START));
+}
+
+#[test]
 fn the_first_peer_puts_a_lone_birth_in_doubt_only_if_it_is_ahead() {
     let doubt = |mut clock: HybridClock, reading| {
         clock.be_born(after(START, 0));

@@ -14,7 +14,7 @@ use serde::{
     forward_to_deserialize_any,
 };
 
-use super::write::{EMBEDDED, SOME};
+use super::write::{EMBEDDED, SOME_OPTION, after_some};
 use crate::{
     bridge::{
         de::{KeyDeserializer, all_read, visit_bytes_as_seq, visit_raw},
@@ -42,7 +42,7 @@ pub(super) fn whole<'b, T>(bytes: &'b [u8], read: impl Fn(&mut Reader<'b>) -> Un
     let Limits { depth, values, .. } = Limits::default();
     let mut flat_options = Vec::new();
     loop {
-        let mut reader = Reader { rest: bytes, levels: depth, values, flat_options, suspect: None };
+        let mut reader = Reader { rest: bytes, levels: depth, values, flat_options, suspect: None, last_option: None };
         match (read(&mut reader), reader.suspect) {
             (Ok(item), _) if reader.rest.is_empty() => return Ok(item),
             (Ok(_), _) => return Err(malformed("bytes follow the message")),
@@ -64,6 +64,8 @@ pub(super) struct Reader<'b> {
     flat_options: Vec<&'static str>,
     /// A further type that may have caused an error by such an item.
     suspect: Option<&'static str>,
+    /// How many bytes were left at the beginning of the option that was finished last.
+    last_option: Option<usize>,
 }
 
 /// What a type has asked for.
@@ -156,7 +158,7 @@ impl<'b> Reader<'b> {
 
     /// Passes the tags of a `Some(None)`, which leaves its null.
     fn skip_somes(&mut self) {
-        while let Some(rest) = self.rest.strip_prefix(&SOME) {
+        while let Some(rest) = after_some(self.rest) {
             self.rest = rest;
         }
     }
@@ -172,8 +174,13 @@ impl<'b> Reader<'b> {
                 Request::Any => self.deserialize_any(visitor),
             };
         }
-        self.rest = &self.rest[SOME.len()..];
-        let read = self.below(|reader| visitor.visit_some(reader));
+        let holds_option = self.rest.starts_with(&SOME_OPTION);
+        self.rest = &self.rest[SOME_OPTION.len()..];
+        let content = self.rest.len();
+        let mut read = self.below(|reader| visitor.visit_some(reader));
+        if holds_option && request == Request::Option && self.last_option != Some(content) {
+            read = Err(ConversionError::custom("an option holds no further one"));
+        }
         // an untagged enum keeps any item, and can refuse it later
         if read.is_err() || request == Request::Any {
             self.suspect = Some(name);
@@ -267,7 +274,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
                 visitor.visit_unit()
             }
             _ if self.is_embedded() => as_value!(self.deserialize_any(visitor)),
-            _ if self.rest.starts_with(&SOME) => self.tagged_some(visitor, Request::Any),
+            _ if after_some(self.rest).is_some() => self.tagged_some(visitor, Request::Any),
             _ => Err(malformed(format_args!("no item begins with {first:#04x}"))),
         }
     }
@@ -288,15 +295,18 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Unpacked<V::Value> {
-        match self.peek()? {
+        let left = self.rest.len();
+        let read = match self.peek()? {
             marker::NULL => {
                 self.rest = &self.rest[1..];
                 visitor.visit_none()
             }
             _ if self.is_embedded() => as_value!(self.deserialize_option(visitor)),
-            _ if self.rest.starts_with(&SOME) => self.tagged_some(visitor, Request::Option),
-            _ => visitor.visit_some(self),
-        }
+            _ if after_some(self.rest).is_some() => self.tagged_some(visitor, Request::Option),
+            _ => visitor.visit_some(&mut *self),
+        };
+        self.last_option = Some(left);
+        read
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Unpacked<V::Value> {

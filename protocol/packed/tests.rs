@@ -130,8 +130,8 @@ fn options_in_options_and_keys_of_any_type_arrive_unchanged() {
 #[test]
 #[expect(clippy::option_option, reason = "these are tested")]
 fn a_field_that_tells_absent_from_null_by_itself_is_read_beside_plain_options() {
-    fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Option<u8>>, D::Error> {
-        Option::deserialize(deserializer).map(Some)
+    fn present<'de, D: serde::Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
+        T::deserialize(deserializer).map(Some)
     }
     #[derive(Debug, Serialize, Deserialize)]
     struct Patch {
@@ -143,6 +143,9 @@ fn a_field_that_tells_absent_from_null_by_itself_is_read_beside_plain_options() 
     enum Buffered {
         Patch(Patch),
     }
+    #[derive(Debug, Serialize, Deserialize)]
+    struct AnyPatch(#[serde(deserialize_with = "present")] Option<Option<serde_json::Value>>);
+    survives(&AnyPatch(Some(None)));
     let patches = [None, Some(None), Some(Some(1))].map(|age| Patch { age });
     survives(&(Some(None::<u8>), patches, Some(None::<u8>)));
     survives(&Buffered::Patch(Patch { age: Some(None) }));
@@ -206,7 +209,7 @@ fn errors_name_the_field_as_they_do_for_values() {
 fn reading_is_bounded_in_depth_and_in_values() {
     let why = |bytes: Vec<u8>| Packed::from(Bytes::from(bytes)).read::<serde_json::Value>().unwrap_err().to_string();
     assert!(why(vec![0x81; 100_000]).contains("128 levels"));
-    assert!(why(write::SOME.repeat(100_000)).contains("end too early"));
+    assert!(why(write::SOME_OPTION.repeat(100_000)).contains("end too early"));
     assert!(why([vec![0x9f], vec![0xf6; 1_000_001], vec![0xff]].concat()).contains("1000000 values"));
     assert!(why(vec![0x9b, 0x7f, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff]).contains("end too early"));
 }

@@ -26,8 +26,15 @@ type Written = Result<(), ConversionError>;
 /// The head of an embedded [`Value`]: the tag for embedded JSON.
 pub(super) const EMBEDDED: [u8; 3] = [0xd9, 0x01, 0x06];
 
-/// The tag for a `Some` that would look like `None`. Only nodes read it, so its number is not registered.
-pub(super) const SOME: [u8; 2] = [0xd8, 0xc7];
+/// The tags for a `Some` that would look like `None`, if it holds a further option or something else. Only nodes read them, so their
+/// numbers are not registered.
+pub(super) const SOME_OPTION: [u8; 2] = [0xd8, 0xc6];
+pub(super) const SOME_UNIT: [u8; 2] = [0xd8, 0xc7];
+
+/// Returns the bytes after such a tag, if they begin with one.
+pub(super) fn after_some(bytes: &[u8]) -> Option<&[u8]> {
+    bytes.strip_prefix(&SOME_OPTION).or_else(|| bytes.strip_prefix(&SOME_UNIT))
+}
 
 /// What the bytes can tell apart.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,7 +63,7 @@ pub(super) fn reusing<T: Serialize + ?Sized>(
     buffer.clear();
     // a guess: most messages fit, so that they are not copied while they grow
     let bytes = if buffer.capacity() == 0 { Vec::with_capacity(192) } else { buffer };
-    let mut writer = ByteWriter { bytes, model };
+    let mut writer = ByteWriter { bytes, model, last_option: None };
     writer.bytes.extend_from_slice(head);
     value.serialize(&mut writer)?;
     Ok(writer.bytes)
@@ -78,6 +85,8 @@ fn is_native(value: &Value) -> bool {
 struct ByteWriter {
     bytes: Vec<u8>,
     model: Model,
+    /// Where the option begins that was finished last.
+    last_option: Option<usize>,
 }
 
 impl enc::Write for ByteWriter {
@@ -183,6 +192,7 @@ impl<'w> ser::Serializer for &'w mut ByteWriter {
     }
 
     fn serialize_none(self) -> Written {
+        self.last_option = Some(self.bytes.len());
         self.item(types::Null)
     }
 
@@ -190,9 +200,11 @@ impl<'w> ser::Serializer for &'w mut ByteWriter {
         let start = self.bytes.len();
         value.serialize(&mut *self)?;
         let content = &self.bytes[start..];
-        if (content == [marker::NULL] || content.starts_with(&SOME)) && self.model == Model::Rust {
-            self.bytes.splice(start..start, SOME);
+        if (content == [marker::NULL] || after_some(content).is_some()) && self.model == Model::Rust {
+            let tag = if self.last_option == Some(start) { SOME_OPTION } else { SOME_UNIT };
+            self.bytes.splice(start..start, tag);
         }
+        self.last_option = Some(start);
         Ok(())
     }
 

@@ -201,7 +201,8 @@ impl Layer {
             return None;
         }
         let overruled = self.overruled.range((*nid, 0)..=(*nid, u64::MAX)).map(|(_, stamp)| *stamp);
-        Some(overruled.fold(self.latest(Some(nid)), Stamp::max).time)
+        // a mark that a horizon has renewed no longer has the time of its edit
+        Some(overruled.fold(self.latest(Some(nid)), Stamp::max).time).filter(|time| *time > self.horizon)
     }
 
     /// Iterates over the nodes that have a mark or an overruled life.

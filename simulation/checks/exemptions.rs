@@ -222,10 +222,6 @@ pub(crate) enum Exemption {
     ///
     /// `docs/topics.md`: "One loss has no gap"
     PublisherWasCutOff,
-    /// The publisher was out of reach, and the gap has come within the time of its removal.
-    ///
-    /// `docs/topics.md`: "The gap for a publisher that has fallen silent comes when"
-    GapCameWithVerdict,
 
     /// History leaves open whether a node is in an edited group.
     ///

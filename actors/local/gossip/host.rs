@@ -105,6 +105,10 @@ impl flow::Host<Nid, Box<OwnRumor>> for FlowHost<'_> {
         self.inbox.pipeline.caller.wiring().stage.phase() == Phase::Ready
     }
 
+    fn unraised_clock(&self, _: Duration) -> HybridTime {
+        self.state.hybrid_clock.unraised()
+    }
+
     fn private_edit(&self) -> HybridTime {
         self.private_edit
     }

@@ -213,7 +213,7 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
     ///
     /// Addresses in the state work on the next host. A state may have 512 KiB. In a drain, one that is larger, or cannot be written or read,
     /// is lost, and is reported with its key. So are the states of the last host, unless it has [`before_stop`](PerKey::before_stop), and a
-    /// state whose `save` panics. As in a message, the keys of a map have to be strings or numbers.
+    /// state whose `save` panics.
     ///
     /// Keys whose states move also return to their owners, once the hosts have stayed the same for 30 s. An instance that owes answers
     /// stays until it has given them. If the move fails, `restore` starts the key again where it was.

@@ -15,6 +15,11 @@ pub trait Host<P, W>: View<P> {
     /// Whether this node is ready, so that its program can hear of a gap.
     fn is_ready(&self) -> bool;
 
+    /// Returns the time of the node's clock [without raises](crate::clock::HybridClock::unraised).
+    fn unraised_clock(&self, now: Duration) -> HybridTime {
+        self.clock(now)
+    }
+
     /// How the actors of this node keep up with its own rumors.
     fn own_progress(&self) -> Progress;
 

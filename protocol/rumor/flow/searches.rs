@@ -87,7 +87,8 @@ impl Search {
     /// Returns whether no member retains the rumors any more.
     fn has_expired<P: PeerId, M, W>(&self, context: &Context<'_, P, M, impl Host<P, W>>) -> bool {
         let retained_age = context.gossip.config.retained_age;
-        self.is_overdue(context) || self.hole.end.stamp < context.host.clock(context.now).saturating_sub(retained_age)
+        self.is_overdue(context)
+            || self.hole.end.stamp < context.host.unraised_clock(context.now).saturating_sub(retained_age)
     }
 
     fn is_overdue<P, M, H>(&self, context: &Context<'_, P, M, H>) -> bool {
