@@ -7,23 +7,22 @@
 //! | a peer sends it a rumor, and the view that it has put itself omits it | that of its put |
 //! | a peer sends it a rumor, and the view that it has from others omits it | that of the rumor |
 //!
-//! No stamp is lower than the birth of the node's state, and none ever changes. A stay ends with a shared removal or a deletion. It
-//! outlasts failures, private removals, and restarts from a data directory. A node that was away until it was listed again hears of the
-//! [`Interruption`] from its roster, and at the latest with the first rumors that it pulls.
-//!
 //! In the last case, no edit tells the node when that peer stops listing it. It therefore compares only with peers that say they list it.
-
-use std::time::Duration;
+//!
+//! No stamp is lower than the birth of the node's state. A stay ends with a shared removal or a deletion. It outlasts failures, private
+//! removals, and restarts from a data directory. A node that was away until it was listed again hears of the [`Interruption`] from its
+//! roster, and at the latest with the first rumors that it pulls. Only an earlier return after the same removal changes a stamp.
 
 use crate::{
     clock::{Birth, HybridTime},
     tenure::{Interruption, Tenure},
+    time::{Micros, micros},
 };
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stay {
-    /// When the [`Tenure`] began that the standing belongs to.
-    tenure: Option<Duration>,
+    /// When the [`Tenure`] began that the standing belongs to, or [`Micros::MIN`] if there is none.
+    tenure: Micros,
     standing: Standing,
     /// See [`Birth::certain`].
     certain: HybridTime,
@@ -41,24 +40,29 @@ enum Standing {
     /// The node has a view, and cannot stamp a stay before its birth.
     Unborn,
     /// The node is outside until a peer treats it as a member.
-    Unlisted {
-        own_put: Option<HybridTime>,
-        born: HybridTime,
-    },
+    Unlisted { own_put: Option<HybridTime>, born: HybridTime },
     Inside {
         since: HybridTime,
+        /// The removal of the [`Interruption`] that has begun the stay, or [`HybridTime::ZERO`].
+        after: HybridTime,
     },
+}
+
+impl Standing {
+    const fn inside(since: HybridTime) -> Standing {
+        Standing::Inside { since, after: HybridTime::ZERO }
+    }
 }
 
 impl Stay {
     /// Returns the stay with which a process starts, if it has one.
     pub(super) const fn at_start(since: Option<HybridTime>) -> Stay {
         let standing = match since {
-            Some(since) => Standing::Inside { since },
+            Some(since) => Standing::inside(since),
             None => Standing::Removed,
         };
         Stay {
-            tenure: Some(Duration::ZERO),
+            tenure: Micros::ZERO,
             standing,
             certain: HybridTime::ZERO,
             process: HybridTime::ZERO,
@@ -70,7 +74,7 @@ impl Stay {
     /// Returns the stamp of the stay, or `None` if the node is outside.
     pub(super) const fn since(&self) -> Option<HybridTime> {
         match self.standing {
-            Standing::Inside { since } => Some(since),
+            Standing::Inside { since, .. } => Some(since),
             Standing::Removed | Standing::Unborn | Standing::Unlisted { .. } => None,
         }
     }
@@ -98,25 +102,26 @@ impl Stay {
             birth.filter(|birth| birth.certain > birth.of_state).map_or(HybridTime::ZERO, |birth| birth.certain);
         self.process = birth.map_or(HybridTime::ZERO, |birth| birth.of_process);
         self.is_omitted_by_others = matches!(tenure, Tenure::Unlisted { own_put: None, .. });
-        let continues = std::mem::replace(&mut self.tenure, tenure.since()) == tenure.since();
+        let began = tenure.since().map_or(Micros::MIN, micros);
+        let continues = std::mem::replace(&mut self.tenure, began) == began;
         self.standing = match (tenure, birth) {
             (Tenure::Removed, _) => Standing::Removed,
             _ if continues && self.since().is_some() => return,
             (_, None) => Standing::Unborn,
             (Tenure::Unlisted { own_put, .. }, Some(birth)) => Standing::Unlisted { own_put, born: birth.of_state },
-            (Tenure::Listed { edit: Some(edit), .. }, Some(birth)) => {
-                Standing::Inside { since: edit.max(birth.of_state) }
-            }
-            (Tenure::Listed { edit: None, .. }, Some(birth)) => Standing::Inside { since: birth.of_process },
+            (Tenure::Listed { edit: Some(edit), .. }, Some(birth)) => Standing::inside(edit.max(birth.of_state)),
+            (Tenure::Listed { edit: None, .. }, Some(birth)) => Standing::inside(birth.of_process),
         };
         self.is_inherited = false;
     }
 
-    /// Begins the next stay, if the present one is from before an interruption.
+    /// Begins the next stay, if the present one is from before an interruption. Of two returns after one removal, the earlier one counts.
     pub(super) fn note_interruption(&mut self, Interruption { removed, returned }: Interruption) {
+        let Standing::Inside { since, after } = self.standing else { return };
         let returned = returned.unwrap_or(self.process);
-        if self.since().is_some_and(|since| since < removed.min(returned)) {
-            self.standing = Standing::Inside { since: returned };
+        let is_earlier_return = removed == after && (removed..since).contains(&returned);
+        if since < removed.min(returned) || is_earlier_return {
+            self.standing = Standing::Inside { since: returned, after: removed };
             self.is_inherited = false;
         }
     }
@@ -124,7 +129,7 @@ impl Stay {
     /// Notes that a peer treats this node as a member, and sends it a rumor with this stamp. Returns whether that begins a stay.
     pub(super) fn note_addressed(&mut self, stamp: HybridTime) -> bool {
         let Standing::Unlisted { own_put, born } = self.standing else { return false };
-        self.standing = Standing::Inside { since: own_put.unwrap_or(stamp).max(born) };
+        self.standing = Standing::inside(own_put.unwrap_or(stamp).max(born));
         true
     }
 }

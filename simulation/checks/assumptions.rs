@@ -34,7 +34,9 @@ pub(super) fn has_wrong_clock(net: &Net, by: Duration) -> bool {
 /// Returns whether clocks have judged a rumor, and one of them was wrong. They judge until the event at the time `first` has reached
 /// the node of the one at `second`. One of the two is the rumor, and the other the entry of its receiver.
 pub(super) fn may_be_misjudged(net: &Net, history: &History, first: Duration, second: Duration) -> bool {
-    let has_spread = history.watched && net.timeline().spread(first, first) <= second;
+    let timeline = net.timeline();
+    // without seeds, the timeline does not have the faults that can delay an event
+    let has_spread = history.watched && !timeline.seeds.is_empty() && timeline.spread(first, first) <= second;
     has_wrong_clock(net, second) && !has_spread
 }
 

@@ -199,6 +199,11 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
                         && !history.exempts(Exemption::BeforeEntry, is_newcomer && entered >= told.at)
                         && !history.exempts(Exemption::WithinGap, is_unavailable && use_up(&mut gaps[node], &mut 1))
                         && !history.exempts(
+                            Exemption::HolderWasOutOfReach,
+                            !net.neighbours().of(node as u32).any(|other| with.contains(&(other as usize)))
+                                && use_up(&mut gaps[node], &mut 1),
+                        )
+                        && !history.exempts(
                             Exemption::GapOfCrash,
                             gaps[node] > 0 && use_up(&mut skipped[node], &mut 1) && use_up(&mut gaps[node], &mut 1),
                         )

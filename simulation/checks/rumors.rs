@@ -41,8 +41,10 @@ pub(super) fn old_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             if entry.what == Operation::Replay || entry.end >= started {
                 return None;
             }
-            let is_exempt =
-                history.exempts(Exemption::WrongClockJudged, may_be_misjudged(net, history, entry.end, started));
+            // the only seed is born before it has heard any peer
+            let is_born_alone = timeline.seeds == [node] && has_wrong_clock(net, started);
+            let is_misjudged = is_born_alone || may_be_misjudged(net, history, entry.end, started);
+            let is_exempt = history.exempts(Exemption::WrongClockJudged, is_misjudged);
             (!is_exempt).then(|| {
                 format!("node {node}, which has started at {started:?}, has performed {entry} at {:?}", heard.at)
             })

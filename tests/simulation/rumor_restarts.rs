@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag::{AnyOffer, GroupActor, Incoming, Remote, Settings, Value, membership::Event};
+use chinwag::{AnyOffer, Gid, GroupActor, Incoming, Remote, Settings, Value, membership::Event};
 use chinwag_simulation::{Disk, Latency, Net, Simulation};
 use futures_util::future::join_all;
 
@@ -663,4 +663,26 @@ fn members_report_the_rumors_of_a_sender_outside_that_was_cut_off_until_they_exp
             assert_eq!((sinks[member].count(), failures(&net.node(member), "rumor", "gap").await), (0, 1));
         }
     });
+}
+
+#[test]
+fn a_member_that_declares_its_group_again_runs_the_rumors_since_the_put_that_it_has_missed() {
+    for down_millis in [0, 700, 1_400, 2_100, 6_000] {
+        let simulation = with_disks(3).seeds([0]);
+        with_sinks(simulation, 3, async |net, sinks| {
+            let change = async |method: &str, argument: Value| {
+                let arguments = vec![method.into(), net.group().into(), argument];
+                drop(net.node(0).call(Gid::all(), "groups", "change", arguments).await.unwrap());
+            };
+            net.crash(2);
+            change("del", Value::Null).await;
+            change("put", set(&net, &[0, 1, 2])).await;
+            send(&net, 0, "note", 0).await;
+            send(&net, 1, "note", 1).await;
+            net.advance(Duration::from_millis(down_millis)).await;
+            restart(&net, 2, &sinks[2]).await;
+            net.advance(MINUTE).await;
+            assert_eq!(sinks[2].count(), 2, "after {down_millis} ms");
+        });
+    }
 }

@@ -217,7 +217,11 @@ impl GroupMachines {
     pub(super) fn follow_roster(&mut self, gid: &Gid, state: &NodeState) -> bool {
         let rosters = state.rosters.borrow();
         let mut has_changed = self.machine.follow(rosters.tenure(gid), state.hybrid_clock.birth());
-        if let Some(interruption) = rosters.interruption(gid, &state.nid) {
+        // a node that starts can hear of its removal before it hears of an edit that has listed it again
+        let is_starting = self.stage.phase() == Phase::Starting;
+        if let Some(interruption) = rosters.interruption(gid, &state.nid)
+            && (interruption.returned.is_some() || !is_starting)
+        {
             has_changed |= self.machine.note_interruption(interruption);
         }
         if has_changed {

@@ -90,3 +90,14 @@ fn an_interruption_runs_what_has_come_and_leaves_the_later_rumors_to_the_next_st
     assert_eq!(driver.push_all(&mut member, &[4, 5, 6]), ["run 6", "run 7"]);
     assert!(!member.follow(listed(1, 1), born_at(1)));
 }
+
+#[test]
+fn the_earliest_return_after_a_removal_begins_the_stay() {
+    let mut member = outsider();
+    member.follow(listed(1, 1), born_at(1).map(|birth| Birth { of_process: stamp(9), ..birth }));
+    let stays = [None, Some(7), Some(5), Some(7), None].map(|returned| {
+        member.note_interruption(Interruption { removed: stamp(4), returned: returned.map(stamp) });
+        member.stay().unwrap()
+    });
+    assert_eq!(stays, [9, 7, 5, 5, 5].map(stamp));
+}
