@@ -30,6 +30,14 @@ impl Chance {
     pub fn from_seed(seed: [u8; 32]) -> Chance {
         Chance(ChaCha8Rng::from_seed(seed))
     }
+
+    /// Returns a random number that changes none of those that are drawn later. It stays the same until one of them is drawn.
+    pub(crate) fn aside(&self) -> u64 {
+        let mut other = ChaCha8Rng::from_seed(self.0.get_seed());
+        other.set_stream(1);
+        other.set_word_pos(self.0.get_word_pos());
+        other.next_u64()
+    }
 }
 
 #[doc(hidden)]

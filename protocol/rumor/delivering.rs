@@ -206,9 +206,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Gives the next own rumor for a service its stream, and returns the position before it.
-    pub(super) fn continue_stream(&mut self, turn: &mut Turn<'_, P, M>, service: &str) -> (StreamId<P>, Position) {
+    pub(super) fn continue_stream(
+        &mut self,
+        turn: &Turn<'_, P, M>,
+        service: &str,
+        stamp: HybridTime,
+    ) -> (StreamId<P>, Position) {
         self.ledger.open_stream(service).unwrap_or_else(|| {
-            let stream = StreamId { origin: self.me, token: turn.draw_token() };
+            let stream = StreamId { origin: self.me, token: turn.draw_token(stamp) };
             self.ledger.open(service, stream);
             (stream, Position::default())
         })

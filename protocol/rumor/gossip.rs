@@ -230,20 +230,20 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Gives an own rumor its id, its stamp and its place, and notes it in the ledger.
-    fn stamp_own(&mut self, turn: &mut Turn<'_, P, M>, manner: Manner, message: M, size: Size) -> Rumor<P, M> {
+    fn stamp_own(&mut self, turn: &Turn<'_, P, M>, manner: Manner, message: M, size: Size) -> Rumor<P, M> {
         let Manner { urgency, replay } = manner;
         let stamp = turn.view.clock(turn.now).max(self.ledger.end());
         let age = Duration::ZERO;
         // a hop limit lets members miss rumors on purpose
         if message.is_news() || self.config.hop_limit.is_some() {
-            let (token, last) = self.last_streamless.unwrap_or_else(|| (turn.draw_token(), 0));
+            let (token, last) = self.last_streamless.unwrap_or_else(|| (turn.draw_token(stamp), 0));
             self.last_streamless = Some((token, last + 1));
             let id = StreamId { origin: self.me, token }.rumor(last + 1);
             let rumor = Rumor { id, hop: 0, stamp, previous: None, age, urgency, replay, size, message };
             self.cache_id(turn.now, &rumor);
             return rumor;
         }
-        let (stream, previous) = self.continue_stream(turn, message.service());
+        let (stream, previous) = self.continue_stream(turn, message.service(), stamp);
         let position = previous.then(stamp, message.messages(), replay);
         Order::<P, M>::note_own(&mut self.ledger, stream, message.service(), position);
         let id = stream.rumor(position.sequence);

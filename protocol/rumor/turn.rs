@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use rand::RngExt as _;
-
 use super::{Context, Output, View};
-use crate::{Chance, life::MOST, peer_id::mix};
+use crate::{Chance, clock::HybridTime, life::MOST, peer_id::mix};
 
 /// What one call of the machine knows of the world, and the outputs that it collects. The [`Context`] of the call
 /// without its type parameter, so that the machine is compiled once for all kinds of views.
@@ -23,9 +21,9 @@ impl<P, M> Turn<'_, P, M> {
         self.view.ring().is_some_and(|ring| ring.linked.is_some())
     }
 
-    /// Draws the token of a stream. The clock takes part, because two processes can have the same random seed.
-    pub(super) fn draw_token(&mut self) -> u64 {
-        mix(self.chance.random::<u64>() ^ self.view.clock(self.now).get()) % MOST
+    /// Draws the token of a stream that begins with this stamp. A random seed chooses the same peers whether or not a rumor opens a stream.
+    pub(super) fn draw_token(&self, stamp: HybridTime) -> u64 {
+        mix(self.chance.aside() ^ stamp.get()) % MOST
     }
 }
 

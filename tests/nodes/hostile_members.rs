@@ -52,9 +52,13 @@ async fn tell(liar: &Node, to: &NodeAddr, method: &str, message: serde_json::Val
 /// Returns the token of the one stream that a node holds in a group, as any member can find it out.
 async fn token(liar: &Node, of: &Node, gid: &str) -> u64 {
     let question = json!({"gid": gid, "from": liar.addr().to_string(), "hash": "0"});
-    let page = tell(liar, of.addr(), "compare", question).await.unwrap();
-    let held: Vec<String> = page.get("held").unwrap().clone().deserialize().unwrap();
-    held[0].split('/').nth(1).unwrap().parse().unwrap()
+    let held = async || -> Vec<String> {
+        let page = tell(liar, of.addr(), "compare", question.clone()).await.unwrap();
+        page.get("held").unwrap().clone().deserialize().unwrap()
+    };
+    // a page leaves out the rumors that are still on their way
+    until("a page has the stream", async || !held().await.is_empty()).await;
+    held().await[0].split('/').nth(1).unwrap().parse().unwrap()
 }
 
 fn entry(about: &Node, life: u64, claim: &str) -> serde_json::Value {

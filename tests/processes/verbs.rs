@@ -9,7 +9,7 @@ use crate::support::{
     free,
     needs::has_programs,
     process::{PROGRAM, Process, StreamReader, is_unshared, run, text, unshared},
-    wait_for,
+    put, raw, wait_for,
 };
 
 /// What a command has printed, and its exit code.
@@ -367,7 +367,8 @@ pub(crate) fn one_id_in_two_groups() -> ([Process; 2], String) {
         "message": ["sid"], "remote": {"service": "status", "method": "get"}, "gid": "single",
         "mid": format!("{mid}@single"), "chinwag": {"hop": 0, "numbered": true, "quiet": true},
     });
-    succeeds(&format!("call local gossip recv {copy} --connect {at}"));
+    let answer = raw(at.parse().unwrap(), &put("/local/gossip/recv", &format!("[{copy}]")));
+    assert!(answer.contains("200 OK"), "{answer}");
     ([first, second], mid)
 }
 

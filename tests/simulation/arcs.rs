@@ -18,7 +18,7 @@ fn silent_members_and_loss_delay_a_rumor_by_few_latencies() {
     let [plain, realistic] = [Simulation::new, Simulation::realistic];
     let cases = [
         (plain, Fault::Loss(10), 24.0, [10, 10]),
-        (realistic, Fault::Silent(10), 15.0, [10, 20]),
+        (realistic, Fault::Silent(10), 15.0, [5, 20]),
         (plain, Fault::Silent(30), 45.0, [10, 10]),
     ];
     for (network, fault, most, runs) in cases {

@@ -1,7 +1,7 @@
 //! Answers the requests of peers.
 //!
 //! ```text
-//! read -> check_sender -> check_size -> check_standing -> hand_to_machine -> respond
+//! read -> check_sender -> check_size -> check_standing -> check_stage -> hand_to_machine -> respond
 //! ```
 
 use std::{sync::Arc, time::Duration};
@@ -30,7 +30,10 @@ use super::{
 };
 use crate::{
     request::{FromPeer, Response},
-    runtime::{errors::unknown_method, task::let_woken_tasks_run},
+    runtime::{
+        errors::{stopping, unknown_method},
+        task::let_woken_tasks_run,
+    },
     wiring::node_wiring::AnswersPeers,
 };
 
@@ -111,6 +114,7 @@ impl Gossip {
             self.liveness.request_received(sender, incoming.statement);
         }
         self.check_standing(&incoming)?;
+        self.check_stage(&incoming)?;
         let handled = self.hand_to_machine(incoming)?;
         Ok(self.respond(handled))
     }
@@ -137,6 +141,12 @@ impl Gossip {
             return Err(CallError::new(ErrorKind::UnknownGroup, format!("this node was removed from {gid}")));
         }
         Ok(())
+    }
+
+    /// Refuses a rumor without a stream once this node stops, like any other call. No accepted rumor waits for such a one.
+    fn check_stage(&self, incoming: &IncomingRequest) -> Result<(), CallError> {
+        let is_call = incoming.pushed().is_some_and(|rumor| rumor.previous.is_none() && !rumor.message.is_news());
+        if is_call && self.caller.wiring().stage.is_stopping() { Err(stopping(&"this rumor")) } else { Ok(()) }
     }
 
     fn hand_to_machine(&self, incoming: IncomingRequest) -> Result<Handled, CallError> {
