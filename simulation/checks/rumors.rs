@@ -21,7 +21,7 @@ use crate::{
         history::History,
         timeline::{MOMENT, ProcessId, SPREAD},
     },
-    edits::periods::Standing,
+    edits::{chronicle::Chronicle, periods::Standing},
     workloads::{
         clients::{Entry, Journal, Operation},
         handlers::Handler,
@@ -41,9 +41,10 @@ pub(super) fn old_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             if entry.what == Operation::Replay || entry.end >= started {
                 return None;
             }
-            // the only seed is born before it has heard any peer
-            let is_born_alone = timeline.seeds == [node] && has_wrong_clock(net, started);
-            let is_misjudged = is_born_alone || may_be_misjudged(net, history, entry.end, started);
+            // seeds that have all restarted since the rumor can be born without having heard of it, and so can their newcomers
+            let has_restarted = |seed: &usize| net.state::<Chronicle>().last_start(*seed, heard.at) > entry.end;
+            let is_unheard = timeline.seeds.iter().all(has_restarted) && has_wrong_clock(net, started);
+            let is_misjudged = is_unheard || may_be_misjudged(net, history, entry.end, started);
             let is_exempt = history.exempts(Exemption::WrongClockJudged, is_misjudged);
             (!is_exempt).then(|| {
                 format!("node {node}, which has started at {started:?}, has performed {entry} at {:?}", heard.at)

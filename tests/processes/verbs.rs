@@ -382,7 +382,7 @@ fn a_trace_keeps_apart_the_messages_of_two_groups_that_have_one_id() {
         serde_json::json!([step["gid"], step["hop"], step["sid"]])
     };
     let [origin, other] = [&first, &second].map(|process| process.node.sid().to_string());
-    let expected = serde_json::json!([["pair", 0, origin], ["pair", 1, other], ["single", 0, origin]]);
+    let expected = serde_json::json!([["pair", 0, origin], ["pair", 1, other], ["single", 1, origin]]);
     assert_eq!(serde_json::Value::from_iter(steps.lines().map(step)), expected);
 
     let after = |line| serde_json::from_str::<serde_json::Value>(line).unwrap()["after"].as_f64().unwrap();
