@@ -13,7 +13,10 @@ use super::{
         arcs::Handover,
         traffic::{QueueKind, QueuedRumor, Traffic},
     },
-    repair::{schedule::ComparisonSchedule, wants::Discovery},
+    repair::{
+        schedule::{ComparisonSchedule, Occasion},
+        wants::Discovery,
+    },
     stay::Stay,
     store::{BirthLimits, HeldRumor, RumorSource, Store},
     streams::{Ledger, Order, StreamId},
@@ -55,6 +58,8 @@ pub struct Gossip<P, M> {
     pub(super) calm_due: Micros,
     /// The round trips to the peers. The node can share its record; otherwise the machine creates one when it first has traffic.
     paths: Option<Arc<Paths<P>>>,
+    /// Why the last comparison has begun.
+    pub(super) occasion: Occasion,
     /// Whether the last comparison has found a difference.
     pub(super) has_differed: bool,
     /// Whether the driver has no room for further messages to run.
@@ -89,6 +94,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             schedule: ComparisonSchedule::default(),
             calm_due: Micros::MIN,
             paths: None,
+            occasion: Occasion::Routine,
             has_differed: false,
             is_full: false,
         }

@@ -162,6 +162,14 @@ pub(crate) enum Exemption {
     ///
     /// `docs/rumors.md`: "its gap also counts the earlier ones"
     GapSpansEntry,
+    /// The member has missed some rumors of a stream that it may have forgotten, with those that it had run.
+    ///
+    /// `docs/rumors.md`: "The same holds in a stream that the member has"
+    GapSpansFloor,
+    /// The member has reported a gap for a rumor that another one holds, while a clock was wrong.
+    ///
+    /// `docs/rumors.md`: "A wrong clock can make a rumor look older"
+    RumorLookedExpired,
     /// The node has counted an overflow of the record concerned.
     ///
     /// `docs/limits.md`: "When a record overflows"
@@ -222,6 +230,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/topics.md`: "One loss has no gap"
     PublisherWasCutOff,
+    /// The publisher was out of reach, and the gap has come within the time of its removal.
+    ///
+    /// `docs/topics.md`: "The gap for a publisher that has fallen silent comes when"
+    GapCameWithVerdict,
 
     /// History leaves open whether a node is in an edited group.
     ///

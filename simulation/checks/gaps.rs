@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag_protocol::{assumptions::Record, call::DEFAULT_DEADLINE};
+use chinwag_protocol::{assumptions::Record, bounds::Bounded, call::DEFAULT_DEADLINE};
 
 use super::{
     assumptions::{has_overflowed, has_wrong_clock},
@@ -117,6 +117,9 @@ impl GapAudit<'_> {
             }
             let mut others = earlier + counts.performed;
             let is_full = has_overflowed(net, node, &[Record::Origins, Record::DeletedGroups], last);
+            let may_forget = net.0.settings.bounds.get(Bounded::Origins).is_some();
+            history
+                .exempts(Exemption::GapSpansFloor, may_forget && counts.missed > 0 && use_up(&mut others, &mut excess));
             history.exempts(Exemption::RecordIsFull, is_full && use_up(&mut others, &mut excess));
         }
         if excess > 0 {

@@ -7,7 +7,13 @@ use std::{
 
 use chinwag_protocol::call::DEFAULT_DEADLINE;
 
-use super::{assumptions::may_look_earlier, future::CheckFuture, gaps::remembered_gaps, reports::use_up, stays::Stays};
+use super::{
+    assumptions::{has_wrong_clock, may_look_earlier},
+    future::CheckFuture,
+    gaps::remembered_gaps,
+    reports::use_up,
+    stays::Stays,
+};
 use crate::{
     Net,
     checks::{
@@ -210,6 +216,10 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
                         && !history.exempts(
                             Exemption::WrongClockJudged,
                             is_newcomer && may_look_earlier(net, history, entered, told.node, told.at),
+                        )
+                        && !history.exempts(
+                            Exemption::RumorLookedExpired,
+                            has_wrong_clock(net, net.now()) && use_up(&mut gaps[node], &mut 1),
                         )
                 });
                 if !without.is_empty()

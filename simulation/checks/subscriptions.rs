@@ -8,7 +8,7 @@ use crate::{
     checks::{
         exemptions::Exemption,
         history::History,
-        timeline::{Fault, ProcessId},
+        timeline::{Fault, ProcessId, REMOVED_WITHIN},
     },
     workloads::{
         clients::{Seen, TOPIC},
@@ -50,7 +50,9 @@ pub(super) fn silent_subscriptions<'a>(net: &'a Net, history: &'a History) -> Ch
                 || timeline.are_severed(node, entry.process.0, entry.start, due);
             let is_exempt = history
                 .exempts(Exemption::NodeWasPaused, faults().any(|fault| fault == Fault::Pause(node)))
-                || history.exempts(Exemption::PublisherWasCutOff, last.is_none() && (!have_met || is_silent));
+                || history.exempts(Exemption::PublisherWasCutOff, last.is_none() && (!have_met || is_silent))
+                || history
+                    .exempts(Exemption::GapCameWithVerdict, is_silent && is_informed_by(entry.end + REMOVED_WITHIN));
             (!is_exempt).then(|| {
                 format!("at {due:?}, a subscriber on node {node} had neither the messages of {entry} nor a gap")
             })

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::wants::Discovery;
+use super::{schedule::Occasion, wants::Discovery};
 use crate::{
     peer_id::PeerId,
     rumor::{
@@ -63,7 +63,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             if turn.view.is_reference(peer) {
                 missed |= self.push_missed(turn, peer);
             } else {
-                return self.compare_with(turn, peer);
+                let occasion = if self.stay.may_fetch() { Occasion::Routine } else { Occasion::HandingOut };
+                return self.compare_with(turn, peer, occasion);
             }
         }
         // there is no peer to compare with
@@ -88,6 +89,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Notes that a peer holds other rumors. That is no sign of loss outside the group, where a node holds only a few.
     fn note_difference(&mut self, turn: &mut Turn<'_, P, M>) {
         self.has_differed = true;
+        if self.occasion == Occasion::Entry {
+            self.quicken_comparisons(turn);
+        }
         self.schedule.note_difference();
         if self.is_in_group() && !self.schedule.is_fruitless() {
             self.tick_within(turn, 0.9..1.0);
@@ -103,7 +107,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             && (self.has_arcs_under_way(now) || self.has_rounds())
     }
 
-    pub(crate) fn compare_with(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
+    pub(crate) fn compare_with(&mut self, turn: &mut Turn<'_, P, M>, peer: P, occasion: Occasion) {
+        self.occasion = occasion;
         self.schedule.compared = micros(turn.now);
         self.last_request += 1;
         self.comparison = self.last_request as u32;
@@ -124,7 +129,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         let mut peers = through.into_iter().chain(following(turn.view, self.me, DRAWN_PEERS, None));
         if let Some(peer) = peers.find(|peer| *peer != self.me && !turn.view.is_reference(*peer)) {
-            self.compare_with(turn, peer);
+            self.compare_with(turn, peer, Occasion::Entry);
         }
     }
 
@@ -135,7 +140,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             peer != self.me && !turn.view.is_reference(peer) && self.is_in_group() && !self.schedule.is_fruitless();
         if usable && since >= micros(self.tick_length()) && !self.would_only_find_traffic(turn.now) {
             self.tick_within(turn, 0.9..1.0);
-            self.compare_with(turn, peer);
+            self.compare_with(turn, peer, Occasion::Routine);
         }
     }
 
@@ -243,7 +248,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     fn compare(&mut self, turn: &mut Turn<'_, P, M>, from: P, page: Page<P>) -> Option<Id<P>> {
         self.compare_messages(turn, &page);
         let Page { after, held, next, heads, .. } = page;
-        if self.take_heads(turn.view, &heads) {
+        let may_fetch = self.occasion != Occasion::HandingOut;
+        if may_fetch && self.take_heads(turn.view, &heads) {
             self.quicken_comparisons(turn);
         }
         let mut lacking = Vec::new();
@@ -268,7 +274,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             self.schedule.quicken();
         }
         let sources = self.sources(turn, from);
-        for stretch in held {
+        for stretch in held.into_iter().filter(|_| may_fetch) {
             match stretch {
                 Stretch::Opaque(text) => self.note_holders(turn, &Id::Opaque(text), &sources, Discovery::Compared),
                 Stretch::Numbered { origin, token, first, last } => {

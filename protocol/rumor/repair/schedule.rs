@@ -27,6 +27,17 @@ const MAX_FRUITLESS: u8 = 24;
 /// One in this many of the further differences leads to an offer.
 const DIFFERENCES_PER_OFFER: u8 = 4;
 
+/// Why a node compares.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Occasion {
+    /// A tick has come, or a peer has stated that it holds something else.
+    Routine,
+    /// The node has entered the group.
+    Entry,
+    /// The node may not fetch from any member, and only hands out its own rumors.
+    HandingOut,
+}
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ComparisonSchedule {
     /// The end of the present tick.

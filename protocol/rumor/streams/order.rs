@@ -239,13 +239,14 @@ impl<P: PeerId, M: Content> Order<P, M> {
     }
 
     /// Passes the rumors that wait, because the stay ends. The holes between them are lost. The rumors of the `next` stay are left to that
-    /// one, and so is a hole at the end of a stream.
+    /// one. So are those with replay, which it is owed, too, and a hole at the end of a stream.
     pub(in crate::rumor) fn flush(&mut self, ledger: &mut Ledger<P>, claim: Claim, next: Option<HybridTime>) {
         self.due.clear();
         self.blocked.clear();
         for (stream, mut backlog) in std::mem::take(&mut self.behind) {
             while let Some(first) = backlog.waiting.first_entry()
-                && next.is_none_or(|next| first.get().position.stamp < next)
+                && next
+                    .is_none_or(|next| first.get().position.stamp < next && !first.get().replay && !claim.replays_all)
             {
                 let early = first.remove();
                 self.count -= 1;

@@ -101,3 +101,16 @@ fn the_earliest_return_after_a_removal_begins_the_stay() {
     });
     assert_eq!(stays, [9, 7, 5, 5, 5].map(stamp));
 }
+
+#[test]
+fn a_guest_that_hands_out_its_own_rumors_fetches_none() {
+    let (mut driver, mut guest) = (Driver::of(2), outsider());
+    guest.follow(Tenure::Unlisted { since: Duration::ZERO, own_put: None }, born_at(1));
+    assert_eq!(driver.push_all(&mut guest, &[1]), ["run 1"]);
+    driver.broadcast(&mut guest, 10);
+    driver.now += Duration::from_secs(10);
+    let comparison = driver.comparison(&mut guest);
+    let held = vec![Stretch::Numbered { origin: STREAM.origin, token: STREAM.token, first: 1, last: 2 }];
+    driver.answer(&mut guest, &comparison, Answer::Differs(Page { held, ..Page::default() }));
+    assert_eq!(guest.load().wanted, 0);
+}
