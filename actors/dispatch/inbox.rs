@@ -44,7 +44,6 @@ use chinwag_protocol::{
 use futures_util::future::join_all;
 use tokio::{sync::Mutex, time::Instant};
 
-use self::absences::ServiceWait;
 use super::{
     pipeline::Pipeline,
     rights::{check_rights, may_ship_code},
@@ -116,6 +115,14 @@ struct InboxLine {
 
 /// The time since which the actor of a line is known to be gone.
 type Absence = Rc<Cell<Option<Duration>>>;
+
+/// The wait of a rumor whose service was missing when it came.
+#[derive(Clone, Copy)]
+struct ServiceWait {
+    longest: Duration,
+    /// Whether the node has offered that service.
+    is_for_offer: bool,
+}
 
 /// What the messages for one program share.
 #[derive(Default)]

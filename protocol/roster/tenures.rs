@@ -27,6 +27,12 @@ impl Rosters {
         self.rosters.get(gid).map_or(Tenure::Removed, |roster| roster.tenure)
     }
 
+    /// Returns the stamp of the shared edit that has removed this node from a group.
+    pub fn own_removal(&self, gid: &Gid) -> Option<HybridTime> {
+        let removed = self.rosters.get(gid)?.shared().removal(&self.me)?;
+        Some(HybridTime::new(removed.get()))
+    }
+
     /// Returns the last time in which shared edits had a node out of a group that it is in now.
     pub fn interruption(&self, gid: &Gid, nid: &Nid) -> Option<Interruption> {
         let roster = self.rosters.get(gid).filter(|roster| roster.follows && !gid.is_all())?;

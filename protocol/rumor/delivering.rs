@@ -44,6 +44,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.change_stay(before)
     }
 
+    /// Takes the stamp of the removal that is about to end the stay. A later rumor that still waits is none of this stay's, and passing it
+    /// would also pass the hole before it, which the next stay may be owed.
+    pub fn note_removal(&mut self, removed: HybridTime) {
+        self.order.forget_from(removed);
+    }
+
     /// Begins the next stay if the node has missed the end of the present one. Returns whether it has.
     pub fn note_interruption(&mut self, interruption: Interruption) -> bool {
         let before = self.claim();
@@ -86,7 +92,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return;
         }
         let stamp = match request {
-            Request::Push(rumor) if rumor.stamp > HybridTime::ZERO => rumor.stamp.min(turn.view.clock(turn.now)),
+            // an own rumor that comes back was sent from outside, so its stamp says nothing of when the node was listed
+            Request::Push(rumor) if rumor.stamp > HybridTime::ZERO && rumor.id.origin() != Some(self.me) => {
+                rumor.stamp.min(turn.view.clock(turn.now))
+            }
             // An offer has no stamp. It can be for a rumor that has just started, and after a comparison for any that is retained.
             Request::Push(_) | Request::Offer(_) => {
                 turn.view.clock(turn.now).saturating_sub(self.paths().patience(from).hedge())

@@ -8,13 +8,16 @@ use chinwag_protocol::{bounds::Bounded, identity::Gid, swim::Status};
 use chinwag_simulation::{Disk, GROUP, Latency, Net, Simulation, Skew};
 
 use crate::{
-    aging::{Comparison, age},
+    aging::{Comparison, Cost, age},
     support::form::sized,
     whole_group::{CREW, call, command, set, sid, until_view, view},
 };
 
 const EXPIRY: Duration = Duration::from_mins(5);
 const MINUTE: Duration = Duration::from_mins(1);
+
+/// The most that a job costs while the servers still remember workers that are gone, however many have come before these.
+const DEAREST_JOB: Cost = Cost { requests: 30, bytes: 24_000, writes: 18, written_bytes: 16_000 };
 
 fn forgetful(simulation: Simulation) -> Simulation {
     let mut settings = Settings::default();
@@ -50,10 +53,10 @@ async fn run_jobs(net: &Net) {
     }
 }
 
-fn assert_within(factor: u64, comparison: &Comparison) {
+fn assert_at_most_twice(comparison: &Comparison) {
     let mut figures = comparison.new.figures().into_iter().zip(comparison.aged.figures());
     assert!(
-        figures.all(|(new, aged)| aged <= factor * new),
+        figures.all(|(new, aged)| aged <= 2 * new),
         "{}: {:?} has become {:?}",
         comparison.work,
         comparison.new,
@@ -67,9 +70,10 @@ fn an_aged_cluster_costs_at_most_twice_what_a_new_one_does() {
     for workers in sized(vec![10], vec![30, 120]) {
         let aging = age(workers, 4 * workers);
         for comparison in aging.everyday.iter().chain(&aging.lasting) {
-            assert_within(2, comparison);
+            assert_at_most_twice(comparison);
         }
-        assert_within(3, &aging.dearest_job);
+        let dearest = aging.dearest_job.aged;
+        assert!(dearest.figures().iter().zip(DEAREST_JOB.figures()).all(|(cost, most)| *cost <= most), "{dearest:?}");
     }
 }
 

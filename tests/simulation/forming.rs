@@ -154,7 +154,11 @@ fn the_cost_of_a_new_tag_on_every_member_grows_with_the_logarithm() {
         });
         cost.unwrap()
     };
-    assert_logarithmic(|nodes| cost(nodes, 1));
+    // a bound from the smaller size would fall whenever that one gets cheaper
+    for nodes in sizes() {
+        let cost = cost(nodes, 1);
+        assert!(cost <= 8.5 * (nodes as f64).ln(), "{cost:.1} requests for each of {nodes} nodes");
+    }
 }
 
 /// Stops all members within a second, so that the last ones hear the farewells of the first. Returns the requests of each, and those of them

@@ -119,7 +119,8 @@ fn a_newcomer_reports_no_gap_for_rumors_from_before_it_and_counts_only_those_tha
         send(&net, 1, "note", 10).await;
         net.advance(SECOND + SECOND / 2).await;
         send(&net, 1, "note", 11).await;
-        net.advance(SECOND).await;
+        // a link would bring its requests after a short cut
+        net.advance(MINUTE).await;
         net.heal();
         send(&net, 1, "note", 12).await;
         net.advance(10 * SECOND).await;

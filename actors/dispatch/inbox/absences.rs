@@ -19,7 +19,7 @@ use chinwag_protocol::{
 use futures_util::FutureExt as _;
 use tokio::time::timeout;
 
-use super::{Accepted, Inbox, InboxItem, LineKey, RumorSource, SERVICE_WAIT};
+use super::{Accepted, Inbox, InboxItem, LineKey, RumorSource, SERVICE_WAIT, ServiceWait};
 use crate::{
     cluster::{
         events::Event,
@@ -33,14 +33,6 @@ use crate::{
 
 /// The longest timer of a line that waits. A pause of the process shows only as far as it makes a timer late. A guess.
 const MAX_SLEEP: Duration = Duration::from_secs(1);
-
-/// The wait of a rumor whose service was missing when it came.
-#[derive(Clone, Copy)]
-pub(super) struct ServiceWait {
-    longest: Duration,
-    /// Whether the node has offered that service.
-    pub is_for_offer: bool,
-}
 
 impl Inbox {
     /// Lets a rumor wait for its service if there is room for that, and tells its sender `why`. Returns whether it waits.

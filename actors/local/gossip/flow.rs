@@ -16,6 +16,7 @@ use super::{
     broadcasting::too_far_behind,
     group::GroupMachines,
     host::{FlowInput, FlowOutput, client_of},
+    pending::EndedQuestion,
     questions,
     timers::TimerKind,
 };
@@ -27,18 +28,6 @@ use crate::{
 /// The least time for which an origin waits for the clock of a member. The first rumor of a group whose other members do not exist takes
 /// this long. A guess.
 const MIN_CLOCK_TIMEOUT: Duration = Duration::from_millis(300);
-
-/// A question of a flow that has ended.
-pub(super) struct EndedQuestion {
-    gid: Gid,
-    /// The instance of the group's state machine that has asked.
-    instance: u64,
-    to: Nid,
-    question: Question<Nid>,
-    asked: Duration,
-    /// `None` if the peer has no known address.
-    reply: Option<call::Reply>,
-}
 
 impl Gossip {
     /// Gives the flow of a group an input, and carries out all that follows.

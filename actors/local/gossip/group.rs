@@ -216,7 +216,13 @@ impl GroupMachines {
     /// Begins or ends the stay of this node as the group's roster says. Returns whether it has done either.
     pub(super) fn follow_roster(&mut self, gid: &Gid, state: &NodeState) -> bool {
         let rosters = state.rosters.borrow();
-        let mut has_changed = self.machine.follow(rosters.tenure(gid), state.hybrid_clock.birth());
+        let tenure = rosters.tenure(gid);
+        if tenure == Tenure::Removed
+            && let Some(removed) = rosters.own_removal(gid)
+        {
+            self.machine.note_removal(removed);
+        }
+        let mut has_changed = self.machine.follow(tenure, state.hybrid_clock.birth());
         // a node that starts can hear of its removal before it hears of an edit that has listed it again
         let is_starting = self.stage.phase() == Phase::Starting;
         if let Some(interruption) = rosters.interruption(gid, &state.nid)

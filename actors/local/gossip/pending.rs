@@ -9,10 +9,10 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::GroupReply,
+    call::{self, GroupReply},
     identity::{Gid, Nid, Sid},
     peer::{self, Method},
-    rumor::{Answer, Id, Token},
+    rumor::{Answer, Id, Token, flow::Question},
     value::Value,
 };
 use futures_util::future::LocalBoxFuture;
@@ -35,6 +35,18 @@ pub(crate) struct SentRequest {
     pub is_entry: bool,
     /// False if a third member may bring the answer.
     pub is_direct: bool,
+}
+
+/// A question of a flow that has ended.
+pub(super) struct EndedQuestion {
+    pub gid: Gid,
+    /// The instance of the group's state machine that has asked.
+    pub instance: u64,
+    pub to: Nid,
+    pub question: Question<Nid>,
+    pub asked: Duration,
+    /// `None` if the peer has no known address.
+    pub reply: Option<call::Reply>,
 }
 
 /// A request that has not been answered yet. It resolves when the peer answers or the request fails.

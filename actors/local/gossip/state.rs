@@ -19,8 +19,13 @@ use chinwag_protocol::{
 use futures_util::{future::LocalBoxFuture, stream::FuturesUnordered};
 
 use super::{
-    deleted_groups::DeletedGroups, flow::EndedQuestion, group::GroupMachines, heard::Heard, options::GossipOptions,
-    outcomes::KeptOutcomes, pending::PendingRequest, timers::Timers,
+    deleted_groups::DeletedGroups,
+    group::GroupMachines,
+    heard::Heard,
+    options::GossipOptions,
+    outcomes::KeptOutcomes,
+    pending::{EndedQuestion, PendingRequest},
+    timers::Timers,
 };
 use crate::{
     limits::load::Fill,

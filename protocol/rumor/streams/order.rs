@@ -238,6 +238,16 @@ impl<P: PeerId, M: Content> Order<P, M> {
         }
     }
 
+    /// Forgets the rumors that wait and have at least this stamp. They become a hole, which a later stay can fill.
+    pub(in crate::rumor) fn forget_from(&mut self, stamp: HybridTime) {
+        for backlog in self.behind.values_mut() {
+            for (_, early) in backlog.waiting.extract_if(.., |_, early| early.position.stamp >= stamp) {
+                self.count -= 1;
+                self.bytes -= early.bytes;
+            }
+        }
+    }
+
     /// Passes the rumors that wait, because the stay ends. The holes between them are lost. The rumors of the `next` stay are left to that
     /// one. So are those with replay, which it is owed, too, and a hole at the end of a stream.
     pub(in crate::rumor) fn flush(&mut self, ledger: &mut Ledger<P>, claim: Claim, next: Option<HybridTime>) {

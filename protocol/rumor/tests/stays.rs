@@ -80,6 +80,19 @@ fn a_removal_runs_what_waits_and_the_cursor_outlasts_the_stay() {
 }
 
 #[test]
+fn a_removal_leaves_later_rumors_and_the_holes_before_them_to_the_next_stay() {
+    let (mut driver, mut member) = (Driver::of(1), outsider());
+    member.follow(listed(1, 1), born_at(1));
+    assert_eq!(driver.push_all(&mut member, &[1, 5]), ["run 1"]);
+    member.note_removal(stamp(2));
+    assert!(member.follow(Tenure::Removed, born_at(1)));
+    assert_eq!(deliveries(&driver.deliver(&mut member, Vec::new())), NOTHING);
+    assert_eq!(member.held_back(), 0);
+    member.follow(listed(2, 4), born_at(1));
+    assert_eq!(driver.push_all(&mut member, &[5, 4]), ["run 4", "run 5"]);
+}
+
+#[test]
 fn an_interruption_runs_what_has_come_and_leaves_the_later_rumors_to_the_next_stay() {
     let (mut driver, mut member) = (Driver::of(1), outsider());
     member.follow(listed(1, 1), born_at(1));
