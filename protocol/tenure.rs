@@ -10,7 +10,10 @@ use crate::clock::HybridTime;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tenure {
     /// The node has no view of the group, or has heard of its shared removal.
-    Removed,
+    Removed {
+        /// The stamp of the edit that has removed it, if the roster has that.
+        edit: Option<HybridTime>,
+    },
     /// The node has a view, which has never listed it. The views of others may list it.
     Unlisted {
         /// When it got the view.
@@ -38,10 +41,13 @@ pub struct Interruption {
 }
 
 impl Tenure {
+    /// That of a node without a view.
+    pub const NONE: Tenure = Tenure::Removed { edit: None };
+
     /// Returns when the tenure began, unless the node has none.
     pub const fn since(self) -> Option<Duration> {
         match self {
-            Tenure::Removed => None,
+            Tenure::Removed { .. } => None,
             Tenure::Unlisted { since, .. } | Tenure::Listed { since, .. } => Some(since),
         }
     }

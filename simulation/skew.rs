@@ -84,6 +84,11 @@ impl Skew {
         self == Skew::none(self.node)
     }
 
+    /// Returns by how much the clock can have been off until a time.
+    pub(super) fn error(self, by: std::time::Duration) -> std::time::Duration {
+        std::time::Duration::from_millis(self.offset.unsigned_abs()) + by.mul_f64((self.rate - right()).abs())
+    }
+
     pub(super) fn clock(self) -> Clock {
         // the rate was checked
         Clock::at_rate(self.rate).unwrap_or_default()

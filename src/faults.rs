@@ -286,6 +286,10 @@ impl<T: Transport + 'static> Transport for FaultyTransport<T> {
     fn disconnect(&self, to: &NodeAddr) {
         self.transport.disconnect(to);
     }
+
+    fn renew_link(&self, to: &NodeAddr, age: Duration) {
+        self.transport.renew_link(to, age);
+    }
 }
 
 #[cfg(test)]

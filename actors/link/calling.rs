@@ -196,6 +196,16 @@ impl<N: Network> Links<N> {
         }
     }
 
+    /// Retires the link to a peer if it has been open for at least `age`. Later calls wait for its calls to begin, and open another link.
+    pub fn renew(&self, to: &NodeAddr, age: Duration) {
+        if let Some(link) = self.0.find(to)
+            && link.open_since.get().is_some_and(|since| since.elapsed() >= age)
+        {
+            link.end.borrow_mut().renew();
+            link.task.wake();
+        }
+    }
+
     /// Returns the peers to which links are open.
     pub fn linked(&self) -> Rc<Ring<Nid>> {
         self.0.linked.borrow().clone()

@@ -40,6 +40,7 @@ pub(super) struct Link<I> {
     pub waiting: RefCell<Vec<UnsentItem>>,
     /// `None` while the link opens.
     pub identity: RefCell<Option<I>>,
+    pub open_since: Cell<Option<Instant>>,
     pub health: Cell<Health>,
     /// How long the link stays open without a call.
     pub idle: Cell<Duration>,
@@ -71,6 +72,7 @@ impl<I> Link<I> {
             end,
             waiting: Default::default(),
             identity: Default::default(),
+            open_since: Cell::new(None),
             health: Cell::new(Health::Good),
             idle: Cell::new(idle),
             needed: Default::default(),
@@ -163,6 +165,7 @@ impl<I> Link<I> {
     pub(super) fn opened(&self, identity: I, succession: Succession) {
         self.end.borrow_mut().opened(self.began.elapsed(), succession);
         self.identity.replace(Some(identity));
+        self.open_since.set(Some(Instant::now()));
     }
 
     /// Uses a socket until the link ends. `retire` is called once later calls may take another link, and `count` with the bytes

@@ -254,6 +254,19 @@ fn a_notice_is_not_entrusted_to_a_link_whose_credentials_have_been_replaced() {
 }
 
 #[test]
+fn only_a_link_of_the_given_age_is_renewed() {
+    Linked::run(async |linked, _| {
+        sleep(Duration::from_secs(2)).await;
+        linked.0.renew(&linked.1, Duration::from_secs(3));
+        linked.send("same", 5).await.unwrap();
+        assert_eq!(linked.settled().await, ("open same".to_owned(), 1));
+        linked.0.renew(&linked.1, Duration::from_secs(3));
+        linked.send("next", 5).await.unwrap();
+        assert_eq!(linked.settled().await, ("open same next".to_owned(), 2));
+    });
+}
+
+#[test]
 fn a_link_that_a_nat_has_forgotten_costs_no_call() {
     Linked::run(async |linked, wire| {
         sleep(DAY).await;

@@ -40,6 +40,8 @@ struct ThreadComm {
     comm: Recipient<SendCall>,
     /// The runtime that runs the actor, and the actor's transport, once it runs. The thread may have left that runtime since.
     running: Option<(Id, rc::Weak<dyn Transport>)>,
+    /// How many returns of members the transport has been told of.
+    returns: usize,
 }
 
 thread_local! {
@@ -66,9 +68,13 @@ impl CommHere {
         HERE.with_borrow_mut(|here| {
             let is_of_node =
                 |here: &ThreadComm| Weak::as_ptr(&here.node) == Arc::as_ptr(wiring) && here.comm.connected();
-            if let Some(found) = here.iter().find(|here| is_of_node(here)) {
+            if let Some(found) = here.iter_mut().find(|here| is_of_node(here)) {
                 let (_, transport) = found.running.as_ref().filter(|(of, _)| *of == runtime)?;
-                return Some(look(found, transport.upgrade()?));
+                let transport = transport.upgrade()?;
+                for (left, member) in wiring.cluster.standing.returns_after(&mut found.returns) {
+                    transport.renew_link(&member, wiring.time.now().saturating_sub(left));
+                }
+                return Some(look(found, transport));
             }
             here.retain(|here| {
                 here.comm.connected() && here.node.upgrade().is_some_and(|node| !node.stage.has_ended())
@@ -95,6 +101,6 @@ impl CommHere {
             });
             Comm::new(Rc::new(PeerCalls::new(transport, Caller::new(node))))
         });
-        Some(ThreadComm { node: Arc::downgrade(wiring), comm: comm.recipient(), running: None })
+        Some(ThreadComm { node: Arc::downgrade(wiring), comm: comm.recipient(), running: None, returns: 0 })
     }
 }

@@ -149,6 +149,9 @@ pub trait Transport {
     /// Makes the next call to an address take a new connection.
     fn disconnect(&self, _to: &NodeAddr) {}
 
+    /// Makes later calls take a new link to an address, if the present one has been open for at least `age`. They overtake no earlier one.
+    fn renew_link(&self, _to: &NodeAddr, _age: Duration) {}
+
     /// Notes the type of the address of an actor without a name, for a transport that records messages. The type never leaves the process.
     #[doc(hidden)]
     fn note_unnamed(&self, _service: &str, _address_type: &'static str) {}

@@ -4,12 +4,16 @@ use std::{
     collections::{BTreeMap, VecDeque},
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
 
-use chinwag_protocol::{call::CallError, identity::Nid, sync::Mutex};
+use chinwag_protocol::{
+    call::CallError,
+    identity::{Nid, NodeAddr},
+    sync::Mutex,
+};
 
 use super::group_changes::GroupChanges;
 use crate::runtime::owner::Owner;
@@ -27,6 +31,10 @@ pub(crate) struct OwnStanding {
     unheard: AtomicBool,
     /// The members that have left, each with the time of that news. The latest is last.
     farewells: Mutex<VecDeque<(Duration, Nid)>>,
+    /// Those of them that are back, each with the time of its farewell. The latest is last.
+    returns: Mutex<VecDeque<(Duration, NodeAddr)>>,
+    /// How many there have been. It changes only under the lock of `returns`.
+    return_count: AtomicUsize,
     /// The addresses in groups at which a node of a cluster with another name has answered the last probe, with its refusal.
     foreigners: Mutex<BTreeMap<Nid, CallError>>,
     changes: Arc<GroupChanges>,
@@ -39,6 +47,8 @@ impl OwnStanding {
             joined: has_joined.into(),
             unheard: false.into(),
             farewells: Mutex::default(),
+            returns: Mutex::default(),
+            return_count: AtomicUsize::new(0),
             foreigners: Mutex::default(),
             changes,
         }
@@ -75,6 +85,16 @@ impl OwnStanding {
         let farewells = self.farewells.lock();
         farewells.iter().rev().take_while(|(at, _)| *at >= time).map(|(_, member)| *member).collect()
     }
+
+    /// Returns the members that have come back after the first `seen` ones, each with the time of its farewell, and counts them as seen.
+    pub(crate) fn returns_after(&self, seen: &mut usize) -> Vec<(Duration, NodeAddr)> {
+        if self.return_count.load(Ordering::Acquire) == *seen {
+            return Vec::new();
+        }
+        let returns = self.returns.lock();
+        let count = self.return_count.load(Ordering::Acquire);
+        returns.iter().rev().take(count - std::mem::replace(seen, count)).cloned().collect()
+    }
 }
 
 impl Owner<OwnStanding> {
@@ -96,6 +116,19 @@ impl Owner<OwnStanding> {
             farewells.pop_front();
         }
         farewells.push_back((now, member));
+    }
+
+    /// Notes that a member has arrived. If it is back after a farewell, this returns the time of that.
+    pub(crate) fn note_arrival(&self, member: &NodeAddr) -> Option<Duration> {
+        let nid = member.nid();
+        let (left, _) = *self.farewells.lock().iter().rfind(|(_, left)| *left == nid)?;
+        let mut returns = self.returns.lock();
+        if returns.len() == MAX_FAREWELLS {
+            returns.pop_front();
+        }
+        returns.push_back((left, member.bare()));
+        self.return_count.fetch_add(1, Ordering::Release);
+        Some(left)
     }
 
     /// Notes whether a node has refused a probe for the name of its cluster.

@@ -78,7 +78,7 @@ impl Roster {
             barred: BTreeSet::new(),
             retirements: BTreeMap::new(),
             is_vacated: false,
-            tenure: Tenure::Removed,
+            tenure: Tenure::NONE,
             has_lost_seat: false,
             version: 0,
         }

@@ -24,13 +24,7 @@ impl Rosters {
             // a node that was removed from `all` still needs the news of membership
             return self.tenure_in_all;
         }
-        self.rosters.get(gid).map_or(Tenure::Removed, |roster| roster.tenure)
-    }
-
-    /// Returns the stamp of the shared edit that has removed this node from a group.
-    pub fn own_removal(&self, gid: &Gid) -> Option<HybridTime> {
-        let removed = self.rosters.get(gid)?.shared().removal(&self.me)?;
-        Some(HybridTime::new(removed.get()))
+        self.rosters.get(gid).map_or(Tenure::NONE, |roster| roster.tenure)
     }
 
     /// Returns the last time in which shared edits had a node out of a group that it is in now.
@@ -99,12 +93,12 @@ impl Rosters {
         roster.has_lost_seat = has_lost_seat;
         let since = roster.tenure.since().unwrap_or(self.now);
         let tenure = match roster.tenure {
-            _ if is_removed => Tenure::Removed,
+            _ if is_removed => Tenure::Removed { edit: roster.removal(&self.me) },
             listed @ Tenure::Listed { .. } => listed,
             _ if is_listed => Tenure::Listed { since, edit: roster.listing(&self.me) },
             _ => Tenure::Unlisted { since, own_put: roster.own_put() },
         };
-        if std::mem::replace(&mut roster.tenure, tenure) != tenure && is_removed && groups.has(gid) {
+        if std::mem::replace(&mut roster.tenure, tenure).since().is_some() && is_removed && groups.has(gid) {
             self.services.entered.insert(gid.clone());
         }
     }
@@ -120,6 +114,11 @@ impl Rosters {
 }
 
 impl Roster {
+    /// Returns the stamp of the shared edit that has removed a node.
+    fn removal(&self, nid: &Nid) -> Option<HybridTime> {
+        Some(HybridTime::new(self.shared().removal(nid)?.get()))
+    }
+
     /// Returns the stamp of the edit that lists a node, or `None` if only its declaration does.
     fn listing(&self, nid: &Nid) -> Option<HybridTime> {
         self.assigned_seat(nid)?;

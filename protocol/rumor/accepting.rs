@@ -80,7 +80,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if !turn.view.believes(rumor.stamp) {
             return Break(Answer::Disbelieved(rumor.stamp));
         }
-        if self.stay.awaits_birth() || self.awaits_return(turn) {
+        if self.stay.awaits_stamp() {
             // if this node is owed the rumor, a comparison brings it
             return if rumor.message.is_news() { Continue(()) } else { Break(Answer::Busy) };
         }
@@ -89,13 +89,6 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return Break(Answer::Had);
         }
         Continue(())
-    }
-
-    /// Returns whether this node has heard at its start that its stored stay may have ended, and cannot tell yet when the next one began.
-    fn awaits_return(&self, turn: &Turn<'_, P, M>) -> bool {
-        self.stay.is_inherited()
-            && turn.view.is_starting()
-            && turn.view.interruption(self.me).is_some_and(|absence| self.stay.since() < Some(absence.removed))
     }
 
     /// Answers for a rumor that this node has had, or has no use for.

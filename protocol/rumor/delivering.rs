@@ -7,11 +7,12 @@ use super::{
     config::GossipConfig,
     gossip::Gossip,
     message::{Content, Id, Request},
-    streams::{Claim, Delivery, Head, Ledger, Position, StreamId, Turnstile},
+    streams::{Claim, Delivery, Head, Ledger, Position, StayEnd, StreamId, Turnstile},
     turn::Turn,
 };
 use crate::{
     clock::{Birth, HybridTime},
+    lifecycle::Phase,
     peer_id::PeerId,
     tenure::{Interruption, Tenure},
 };
@@ -38,33 +39,28 @@ impl<P> Turnstile<P> for Receiver<'_, P> {
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Begins or ends the node's stay as its tenure says. Returns whether it has done either. Call this before each input.
-    pub fn follow(&mut self, tenure: Tenure, birth: Option<Birth>) -> bool {
+    pub fn follow(&mut self, tenure: Tenure, birth: Option<Birth>, phase: Phase) -> bool {
         let before = self.claim();
-        self.stay.follow(tenure, birth);
-        self.change_stay(before)
-    }
-
-    /// Takes the stamp of the removal that is about to end the stay. A later rumor that still waits is none of this stay's, and passing it
-    /// would also pass the hole before it, which the next stay may be owed.
-    pub fn note_removal(&mut self, removed: HybridTime) {
-        self.order.forget_from(removed);
+        self.stay.follow(tenure, birth, phase);
+        let removed = if let Tenure::Removed { edit } = tenure { edit } else { None };
+        self.change_stay(before, removed)
     }
 
     /// Begins the next stay if the node has missed the end of the present one. Returns whether it has.
     pub fn note_interruption(&mut self, interruption: Interruption) -> bool {
         let before = self.claim();
         self.stay.note_interruption(interruption);
-        self.change_stay(before)
+        self.change_stay(before, None)
     }
 
-    /// Settles the stay that the node had `before`, and judges the streams for the next one. Returns whether these differ.
-    fn change_stay(&mut self, before: Option<Claim>) -> bool {
+    /// Ends the stay that the node had `before`, and judges the streams for the next one. Returns whether these differ.
+    fn change_stay(&mut self, before: Option<Claim>, removed: Option<HybridTime>) -> bool {
         let since = self.stay.since();
         if before.map(|claim| claim.since) == since {
             return false;
         }
         if let Some(claim) = before {
-            self.order.flush(&mut self.ledger, claim, since);
+            self.order.flush(&mut self.ledger, claim, since.map_or(StayEnd::Removal(removed), StayEnd::Return));
         }
         if since.is_some() {
             self.order.reconsider(&self.ledger);

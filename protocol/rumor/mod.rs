@@ -185,11 +185,6 @@ pub trait View<P> {
         None
     }
 
-    /// Returns whether the node has yet to hear of the edits that were made before its start.
-    fn is_starting(&self) -> bool {
-        false
-    }
-
     /// Returns whether the node refuses new work, because it ends.
     fn is_stopping(&self) -> bool {
         false
@@ -247,9 +242,6 @@ impl<P, V: View<P> + ?Sized> View<P> for &V {
     }
     fn interruption(&self, peer: P) -> Option<Interruption> {
         (**self).interruption(peer)
-    }
-    fn is_starting(&self) -> bool {
-        (**self).is_starting()
     }
     fn is_stopping(&self) -> bool {
         (**self).is_stopping()

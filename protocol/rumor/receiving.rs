@@ -39,9 +39,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Notes that a peer holds a rumor, if this node is in the group and lacks it. Returns whether it does.
     pub(super) fn note_holder(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, from: P, discovery: Discovery) -> bool {
         self.close_if_forged(id);
-        // the stay of a former process may have ended since
-        let may_be_removed = self.stay.is_inherited() && turn.view.is_starting();
-        if !self.is_in_group() || may_be_removed || from == self.me || !self.lacks(id) {
+        if !self.is_in_group() || self.stay.awaits_stamp() || from == self.me || !self.lacks(id) {
             return false;
         }
         self.schedule.note_progress();

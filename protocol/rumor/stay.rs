@@ -12,9 +12,13 @@
 //! No stamp is lower than the birth of the node's state. A stay ends with a shared removal or a deletion. It outlasts failures, private
 //! removals, and restarts from a data directory. A node that was away until it was listed again hears of the [`Interruption`] from its
 //! roster, and at the latest with the first rumors that it pulls. Only an earlier return after the same removal changes a stamp.
+//!
+//! A process that is still starting has yet to hear of those edits. If its stay is older than it, the stay is *unsettled* until then: the
+//! node takes no rumor, and follows no interruption.
 
 use crate::{
     clock::{Birth, HybridTime},
+    lifecycle::Phase,
     tenure::{Interruption, Tenure},
     time::{Micros, micros},
 };
@@ -29,8 +33,7 @@ pub(super) struct Stay {
     /// See [`Birth::of_process`].
     process: HybridTime,
     is_omitted_by_others: bool,
-    /// Whether a former process has begun the stay.
-    is_inherited: bool,
+    is_unsettled: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +70,7 @@ impl Stay {
             certain: HybridTime::ZERO,
             process: HybridTime::ZERO,
             is_omitted_by_others: false,
-            is_inherited: since.is_some(),
+            is_unsettled: false,
         }
     }
 
@@ -89,15 +92,12 @@ impl Stay {
         self.since().is_some() && !self.is_omitted_by_others
     }
 
-    pub(super) const fn is_inherited(&self) -> bool {
-        self.is_inherited
+    /// Returns whether the node cannot tell yet which rumors it is owed.
+    pub(super) fn awaits_stamp(&self) -> bool {
+        self.standing == Standing::Unborn || self.is_unsettled
     }
 
-    pub(super) fn awaits_birth(&self) -> bool {
-        self.standing == Standing::Unborn
-    }
-
-    pub(super) fn follow(&mut self, tenure: Tenure, birth: Option<Birth>) {
+    pub(super) fn follow(&mut self, tenure: Tenure, birth: Option<Birth>, phase: Phase) {
         self.certain =
             birth.filter(|birth| birth.certain > birth.of_state).map_or(HybridTime::ZERO, |birth| birth.certain);
         self.process = birth.map_or(HybridTime::ZERO, |birth| birth.of_process);
@@ -105,24 +105,27 @@ impl Stay {
         let began = tenure.since().map_or(Micros::MIN, micros);
         let continues = std::mem::replace(&mut self.tenure, began) == began;
         self.standing = match (tenure, birth) {
-            (Tenure::Removed, _) => Standing::Removed,
-            _ if continues && self.since().is_some() => return,
+            (Tenure::Removed { .. }, _) => Standing::Removed,
+            _ if continues && self.since().is_some() => self.standing,
             (_, None) => Standing::Unborn,
             (Tenure::Unlisted { own_put, .. }, Some(birth)) => Standing::Unlisted { own_put, born: birth.of_state },
             (Tenure::Listed { edit: Some(edit), .. }, Some(birth)) => Standing::inside(edit.max(birth.of_state)),
             (Tenure::Listed { edit: None, .. }, Some(birth)) => Standing::inside(birth.of_process),
         };
-        self.is_inherited = false;
+        let is_older = |since| birth.is_none_or(|birth| since < birth.of_process);
+        self.is_unsettled = phase == Phase::Starting && self.since().is_some_and(is_older);
     }
 
     /// Begins the next stay, if the present one is from before an interruption. Of two returns after one removal, the earlier one counts.
     pub(super) fn note_interruption(&mut self, Interruption { removed, returned }: Interruption) {
         let Standing::Inside { since, after } = self.standing else { return };
+        if self.is_unsettled {
+            return;
+        }
         let returned = returned.unwrap_or(self.process);
         let is_earlier_return = removed == after && (removed..since).contains(&returned);
         if since < removed.min(returned) || is_earlier_return {
             self.standing = Standing::Inside { since: returned, after: removed };
-            self.is_inherited = false;
         }
     }
 

@@ -31,6 +31,17 @@ pub(super) fn has_wrong_clock(net: &Net, by: Duration) -> bool {
         || net.state::<Assumptions>().clock_moves.borrow().iter().any(|(at, _)| *at <= by)
 }
 
+/// Returns whether two wrong clocks can differ by enough to make a rumor that was `sent` at some time look expired.
+pub(super) fn may_look_expired(net: &Net, sent: Duration) -> bool {
+    let now = net.now();
+    let moves = &net.state::<Assumptions>().clock_moves;
+    let clocks =
+        Vec::from_iter((0..net.len()).map(|node| net.skew(node)).chain(moves.borrow().iter().map(|(_, skew)| *skew)));
+    let error = clocks.into_iter().map(|skew| skew.error(now)).max().unwrap_or_default();
+    (!error.is_zero() && now + 2 * error >= sent + net.0.settings.retained_age)
+        || (0..net.len()).any(|node| was_lied_about(net, node, Duration::ZERO..=now))
+}
+
 /// Returns whether clocks have judged a rumor, and one of them was wrong. They judge until the event at the time `first` has reached
 /// the node of the one at `second`. One of the two is the rumor, and the other the entry of its receiver.
 pub(super) fn may_be_misjudged(net: &Net, history: &History, first: Duration, second: Duration) -> bool {

@@ -186,7 +186,10 @@ impl EndedProcess<'_> {
                     && timeline.has_run(report.observer, report.at, report.at + SAVED_WITHIN);
                 // the node may have refuted that report before it ended
                 let is_outdated = self.notices.iter().any(|notice| notice.incarnation > report.incarnation);
-                (report.observer == (viewer, life) || is_saved) && !is_outdated
+                let is_stopping = timeline.lives[&report.observer].stopping <= report.at;
+                !is_outdated
+                    && (report.observer == (viewer, life)
+                        || is_saved && !self.history.exempts(Exemption::HeardWhileStopping, is_stopping))
             },
         )
     }

@@ -60,6 +60,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/limits.md`: "the rumors of each group that a node retains"
     RetentionsDiffer,
+    /// The former process had been told to stop when it heard of the member's end.
+    ///
+    /// `docs/deploying.md`: "keeps the members as they were when it was told to stop"
+    HeardWhileStopping,
     /// An edit has just named the dead node, which is probed again.
     ///
     /// `docs/groups.md`: "named by a `put` or an `add`, and not removed since"
@@ -162,11 +166,11 @@ pub(crate) enum Exemption {
     ///
     /// `docs/rumors.md`: "its gap also counts the earlier ones"
     GapSpansEntry,
-    /// The member has missed some rumors of a stream that it may have forgotten, with those that it had run.
+    /// The member has missed some rumors of a stream that later ones can have pushed out of its table, with those that it had run.
     ///
     /// `docs/rumors.md`: "The same holds in a stream that the member has"
     GapSpansFloor,
-    /// The member has reported a gap for a rumor that another one holds, while a clock was wrong.
+    /// The member has reported a gap for a rumor that another one holds, while a clock was off by enough to make it look expired.
     ///
     /// `docs/rumors.md`: "A wrong clock can make a rumor look older"
     RumorLookedExpired,
@@ -192,6 +196,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "nodes that start together can each run one until they have met"
     OverlapWhileForming,
+    /// A host has restarted from its disk while the only seed was paused, and the two hosts had not met since.
+    ///
+    /// `docs/semantics.md`: "nodes that start together can each run one until they have met"
+    OverlapWhileSeedIsPaused,
     /// The singleton had no instance that had run in one place for some seconds.
     ///
     /// `docs/semantics.md`: "reaches the instance whenever that runs there"

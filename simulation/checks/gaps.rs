@@ -6,12 +6,13 @@ use std::{
     time::Duration,
 };
 
-use chinwag_protocol::{assumptions::Record, bounds::Bounded, call::DEFAULT_DEADLINE};
+use chinwag_protocol::{assumptions::Record, call::DEFAULT_DEADLINE};
 
 use super::{
     assumptions::{has_overflowed, has_wrong_clock},
     future::CheckFuture,
     reports::use_up,
+    rumors::is_forgotten,
     stays::Stays,
     streams::lacking,
 };
@@ -22,6 +23,7 @@ use crate::{
         history::History,
         timeline::{MOMENT, ReportedGap},
     },
+    gid,
     workloads::{clients::Operation, handlers::Sending, lies::was_lied_about, streams::Streams},
 };
 
@@ -117,15 +119,27 @@ impl GapAudit<'_> {
             }
             let mut others = earlier + counts.performed;
             let is_full = has_overflowed(net, node, &[Record::Origins, Record::DeletedGroups], last);
-            let may_forget = net.0.settings.bounds.get(Bounded::Origins).is_some();
-            history
-                .exempts(Exemption::GapSpansFloor, may_forget && counts.missed > 0 && use_up(&mut others, &mut excess));
+            let may_span_floor = excess > 0 && counts.missed > 0 && self.may_have_forgotten(origin);
+            history.exempts(Exemption::GapSpansFloor, may_span_floor && use_up(&mut others, &mut excess));
             history.exempts(Exemption::RecordIsFull, is_full && use_up(&mut others, &mut excess));
         }
         if excess > 0 {
             return Err(format!("node {node} has reported a gap of {reported} rumors, and has missed {missed}"));
         }
         Ok(())
+    }
+
+    /// Returns whether enough streams have followed one of an origin to push it out of the tables.
+    fn may_have_forgotten(&self, origin: usize) -> bool {
+        let GapAudit { net, history, .. } = *self;
+        let journal = history.journal.borrow();
+        let mut entries = journal
+            .entries
+            .iter()
+            .filter(|entry| entry.process.0 == origin && (entry.what.is_rumor() || entry.what.is_spread()));
+        let mut told = history.told.iter().filter(|told| told.node == origin);
+        entries.any(|entry| is_forgotten(net, history, &entry.group, entry.start))
+            || told.any(|told| is_forgotten(net, history, &gid(net.group()), told.at))
     }
 
     fn count_by_origin(&self) -> BTreeMap<usize, OriginCounts> {

@@ -8,7 +8,7 @@ use std::{
 use chinwag_protocol::call::DEFAULT_DEADLINE;
 
 use super::{
-    assumptions::{has_wrong_clock, may_look_earlier},
+    assumptions::{may_look_earlier, may_look_expired},
     future::CheckFuture,
     gaps::remembered_gaps,
     reports::use_up,
@@ -219,7 +219,7 @@ pub(super) fn missing_messages<'a>(net: &'a Net, history: &'a History) -> CheckF
                         )
                         && !history.exempts(
                             Exemption::RumorLookedExpired,
-                            has_wrong_clock(net, net.now()) && use_up(&mut gaps[node], &mut 1),
+                            may_look_expired(net, told.at) && use_up(&mut gaps[node], &mut 1),
                         )
                 });
                 if !without.is_empty()

@@ -41,10 +41,13 @@ pub(super) fn old_rumors<'a>(net: &'a Net, history: &'a History) -> CheckFuture<
             if entry.what == Operation::Replay || entry.end >= started {
                 return None;
             }
-            // seeds that have all restarted since the rumor can be born without having heard of it, and so can their newcomers
-            let has_restarted = |seed: &usize| net.state::<Chronicle>().last_start(*seed, heard.at) > entry.end;
-            let is_unheard = timeline.seeds.iter().all(has_restarted) && has_wrong_clock(net, started);
-            let is_misjudged = is_unheard || may_be_misjudged(net, history, entry.end, started);
+            // Seeds that have all restarted since the rumor know of it only once they have met the others, and so do their newcomers.
+            let restarts = timeline.seeds.iter().map(|seed| net.state::<Chronicle>().last_start(*seed, heard.at));
+            let known_since = match restarts.clone().min() {
+                Some(first) if first > entry.end => restarts.max().unwrap_or(first),
+                _ => entry.end,
+            };
+            let is_misjudged = may_be_misjudged(net, history, known_since, started);
             let is_exempt = history.exempts(Exemption::WrongClockJudged, is_misjudged);
             (!is_exempt).then(|| {
                 format!("node {node}, which has started at {started:?}, has performed {entry} at {:?}", heard.at)
@@ -138,24 +141,26 @@ fn rumors_in<'a>(journal: &'a Journal, group: &'a Gid) -> impl Iterator<Item = &
         .filter(move |entry| entry.group == *group && (entry.what.is_rumor() || entry.what.is_write()))
 }
 
-/// Returns the process that has sent a rumor, and the service that it calls.
+/// Returns the process that has sent a rumor, and the service that it calls. Writes have a stream of their own.
 fn stream_of(entry: &Entry) -> (ProcessId, Option<&'static str>) {
-    (entry.process, entry.what.handler().map(|handler| handler.names().0))
+    let service =
+        if entry.what.is_write() { Some("values") } else { entry.what.handler().map(|handler| handler.names().0) };
+    (entry.process, service)
 }
 
 fn is_retained(net: &Net, history: &History, entry: &Entry) -> bool {
     history.retained.is_none() && net.now() < entry.start + net.0.settings.retained_age
 }
 
-/// Whether later rumors have had enough streams to raise the floor of a full table above the rumors of an operation.
-pub(super) fn is_forgotten(net: &Net, history: &History, entry: &Entry) -> bool {
+/// Whether later rumors have had enough streams to raise the floor of a full table above one that was `sent` in a group at some time.
+pub(super) fn is_forgotten(net: &Net, history: &History, group: &Gid, sent: Duration) -> bool {
     let settings = &net.0.settings;
     let Some(past) = settings.bounds.get(Bounded::Origins) else { return false };
     let journal = history.journal.borrow();
-    let may_be_later = |other: &&Entry| other.end >= entry.start || has_wrong_clock(net, entry.start);
-    let later = journal.entries.iter().filter(|other| other.group == entry.group).filter(may_be_later);
+    let may_be_later = |other: &&Entry| other.end >= sent || has_wrong_clock(net, sent);
+    let later = journal.entries.iter().filter(|other| other.group == *group).filter(may_be_later);
     let streams = BTreeSet::from_iter(later.map(stream_of));
-    let may_have_expired = net.now() >= entry.start + settings.retained_age || has_wrong_clock(net, net.now());
+    let may_have_expired = net.now() >= sent + settings.retained_age || has_wrong_clock(net, net.now());
     let room = usize::from(past) + if may_have_expired { 0 } else { settings.retained_rumors };
     streams.len() + history.told.len() + forged_rumors(net) > room
 }
@@ -268,7 +273,7 @@ impl RumorAudit<'_> {
             || was_handed_over
             || self.fellows(node, first).any(|other| self.held[other].contains(&entry.number));
         history.exempts(Exemption::HoldersHaveEnded, !is_held && !self.is_number_known(node, entry))
-            || history.exempts(Exemption::BelowFloor, is_forgotten(net, history, entry))
+            || history.exempts(Exemption::BelowFloor, is_forgotten(net, history, &entry.group, entry.start))
             || history.exempts(
                 Exemption::WrongClockJudged,
                 may_look_earlier(net, history, self.entered[node], sender, entry.start),

@@ -43,6 +43,10 @@ pub(super) fn find_overlap(net: &Net, history: &History, tenures: &[Tenure]) -> 
             let end = earlier.to.min(later.to).min(net.now());
             let met = timeline.formed + SPREAD + history.trips();
             let is_exempt = history.exempts(Exemption::OverlapWhileForming, end <= met)
+                || history.exempts(
+                    Exemption::OverlapWhileSeedIsPaused,
+                    end <= unjoined_until(net, history, [earlier, later]),
+                )
                 || history.exempts(Exemption::OverlapDuringFault, end <= apart_until(net, history, earlier, later));
             if !is_exempt {
                 return Some(format!("{later:?} began beside {earlier:?}"));
@@ -81,6 +85,18 @@ fn apart_until(net: &Net, history: &History, earlier: &Tenure, later: &Tenure) -
         at = until;
     }
     until
+}
+
+/// Returns until when the pause of the only seed can have kept a host that has started during it from finding the other one.
+fn unjoined_until(net: &Net, history: &History, instances: [&Tenure; 2]) -> Duration {
+    let timeline = net.timeline();
+    let [seed] = timeline.seeds[..] else { return Duration::ZERO };
+    let starts = instances.map(|instance| timeline.lives[&instance.process].started);
+    let pauses = starts.into_iter().flat_map(|start| {
+        timeline.faults(start, start).filter(move |span| span.fault == Fault::Pause(seed) && start < span.to)
+    });
+    let last = pauses.filter(|span| separates(span)).map(|span| span.to).max();
+    last.map_or(Duration::ZERO, |resumed| resumed.saturating_add(SPREAD + history.trips()))
 }
 
 /// One instance remains. Its term is above those of the processes that run or have handed over.

@@ -259,7 +259,11 @@ impl<'a> StreamAudit<'a> {
         left = counters.take_rumors(node, lives.clone(), left);
         // only a head shows the loss of the last messages
         let last = self.length - self.reach(node, lives).map_or(0, |reach| reach.end.min(self.length));
-        if left == 0 || history.exempts(Exemption::BelowFloor, left <= last.into() && is_forgotten(net, history, entry))
+        if left == 0
+            || history.exempts(
+                Exemption::BelowFloor,
+                left <= last.into() && is_forgotten(net, history, &entry.group, entry.start),
+            )
         {
             return Ok(());
         }

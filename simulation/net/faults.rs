@@ -182,8 +182,8 @@ impl Net {
     pub fn set_clock(&self, skew: Skew) -> Result<(), SimulationError> {
         let skew = skew.checked(self.len())?;
         self.0.network.event(format_args!("clock {} {} {}", skew.node, skew.rate, skew.offset));
+        self.state::<Assumptions>().note_clock_move(self.now(), self.skew(skew.node));
         self.0.clocks.borrow_mut().insert(skew.node, skew);
-        self.state::<Assumptions>().note_clock_move(self.now(), skew.node);
         Ok(())
     }
 

@@ -97,10 +97,10 @@ impl Net {
     pub fn jump_clock(&self, index: usize, offset: i64) -> Result<(), SimulationError> {
         let skew = self.skew(index).offset(offset).checked(self.len())?;
         self.0.network.event(format_args!("jump {index} {offset}"));
+        self.state::<Assumptions>().note_clock_move(self.now(), self.skew(index));
         self.0.clocks.borrow_mut().insert(index, skew);
         self.slot(index, |slot| slot.clock.jump(offset));
         self.note_clock(index);
-        self.state::<Assumptions>().note_clock_move(self.now(), index);
         Ok(())
     }
 }

@@ -191,6 +191,10 @@ impl Transport for RealisticTransport {
         self.0.keep(to);
     }
 
+    fn renew_link(&self, to: &NodeAddr, age: Duration) {
+        self.0.renew(to, age);
+    }
+
     fn flush(&self, to: &NodeAddr, lane: Lane, replier: Replier) {
         self.0.flush(to, lane, replier);
     }

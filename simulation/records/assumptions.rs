@@ -8,6 +8,8 @@ use std::{
 
 use chinwag_protocol::assumptions::Record;
 
+use crate::skew::Skew;
+
 /// The least time between two looks at all nodes. A count that has risen dates from the look before.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -17,8 +19,8 @@ pub(crate) struct Assumptions {
     looked: RefCell<BTreeMap<usize, Duration>>,
     next_look: Cell<Duration>,
     pub overflows: RefCell<Vec<Overflow>>,
-    /// When the scenario has moved the clock of a node, and that node.
-    pub clock_moves: RefCell<Vec<(Duration, usize)>>,
+    /// When the scenario has moved the clock of a node, and what that clock was until then.
+    pub clock_moves: RefCell<Vec<(Duration, Skew)>>,
 }
 
 /// The first overflow of one record of a process.
@@ -50,7 +52,7 @@ impl Assumptions {
         is_due
     }
 
-    pub(crate) fn note_clock_move(&self, now: Duration, node: usize) {
-        self.clock_moves.borrow_mut().push((now, node));
+    pub(crate) fn note_clock_move(&self, now: Duration, former: Skew) {
+        self.clock_moves.borrow_mut().push((now, former));
     }
 }

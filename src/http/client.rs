@@ -400,6 +400,10 @@ impl Transport for HttpTransport {
         self.links().close(to);
     }
 
+    fn renew_link(&self, to: &NodeAddr, age: Duration) {
+        self.links().renew(to, age);
+    }
+
     fn call(&self, to: &NodeAddr, call: Call) -> TransportFuture<Reply> {
         self.make(to, call, false)
     }

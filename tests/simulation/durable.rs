@@ -267,6 +267,8 @@ fn a_node_that_stops_works_off_its_queue_and_leaves_later_messages_to_the_next_p
         cluster.machines[1].0.lock().unwrap().at_a_time = Some(1);
         cluster.restart(1);
         cluster.until_together().await;
+        // a node that is still starting leaves rumors with their senders
+        cluster.nodes[1].ready().await.unwrap();
         // this rumor has the only turn until `pending` is dropped
         let (pending, open) = tokio::sync::watch::channel(());
         let gate = Service::new("gate", |_| ()).async_method("wait", move |(), _, ()| {

@@ -16,7 +16,6 @@ use chinwag_protocol::{
     fanout::Fanout,
     group::{Entry, Group, GroupConfig, MAX_MEMBERS},
     identity::{Gid, Nid, NodeAddr},
-    lifecycle::Phase,
     peer::{Method, Shared},
     rumor::{
         self, Answer, BroadcastError, Context, Handover, Input, Manner, Output, Request, Ring, RingView, View, flow,
@@ -166,10 +165,6 @@ impl View<Nid> for GroupView<'_> {
         self.state.rosters.borrow().interruption(self.gid, &peer)
     }
 
-    fn is_starting(&self) -> bool {
-        self.stage.phase() == Phase::Starting
-    }
-
     fn is_stopping(&self) -> bool {
         self.stage.is_stopping()
     }
@@ -216,18 +211,8 @@ impl GroupMachines {
     /// Begins or ends the stay of this node as the group's roster says. Returns whether it has done either.
     pub(super) fn follow_roster(&mut self, gid: &Gid, state: &NodeState) -> bool {
         let rosters = state.rosters.borrow();
-        let tenure = rosters.tenure(gid);
-        if tenure == Tenure::Removed
-            && let Some(removed) = rosters.own_removal(gid)
-        {
-            self.machine.note_removal(removed);
-        }
-        let mut has_changed = self.machine.follow(tenure, state.hybrid_clock.birth());
-        // a node that starts can hear of its removal before it hears of an edit that has listed it again
-        let is_starting = self.stage.phase() == Phase::Starting;
-        if let Some(interruption) = rosters.interruption(gid, &state.nid)
-            && (interruption.returned.is_some() || !is_starting)
-        {
+        let mut has_changed = self.machine.follow(rosters.tenure(gid), state.hybrid_clock.birth(), self.stage.phase());
+        if let Some(interruption) = rosters.interruption(gid, &state.nid) {
             has_changed |= self.machine.note_interruption(interruption);
         }
         if has_changed {
@@ -239,7 +224,7 @@ impl GroupMachines {
 
     /// Ends the stay of this node, because the group is deleted.
     pub(super) fn end_stay(&mut self, state: &NodeState) {
-        if self.machine.follow(Tenure::Removed, state.hybrid_clock.birth()) {
+        if self.machine.follow(Tenure::NONE, state.hybrid_clock.birth(), self.stage.phase()) {
             state.touch();
         }
     }

@@ -91,7 +91,12 @@ impl Membership {
     fn admit(&self, membership: &mut MembershipState, peer: &Nid, event: Event) {
         membership.notify(event);
         let Some(node) = membership.address(peer).cloned() else { return };
-        review(self.handle.caller.wiring(), &node, Hint::Arrival);
+        let wiring = self.handle.caller.wiring();
+        if let Some(left) = membership.owned.standing.note_arrival(&node) {
+            // this news can overtake the end of the connection to the former process
+            self.state.transport.renew_link(&node, wiring.time.now().saturating_sub(left));
+        }
+        review(wiring, &node, Hint::Arrival);
         membership.change_groups(|rosters, views, _| rosters.arrive(&node, views));
         if membership.told.remove(peer) {
             self.update_passive_members(membership, self.seats_of(peer), |_| ("add", node.to_value()));

@@ -39,7 +39,7 @@ mod storing;
 mod streamless;
 mod table;
 
-pub(super) use order::{Claim, Delivery, Order, Turnstile, Verdict};
+pub(super) use order::{Claim, Delivery, Order, StayEnd, Turnstile, Verdict};
 pub use order::{Gap, Hole};
 pub use position::{Head, MAX_SERVICE_BYTES, Position, StreamId};
 pub use storing::{SeenChange, StoredGossip, StoredStream};

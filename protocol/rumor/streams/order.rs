@@ -25,6 +25,15 @@ pub(in crate::rumor) struct Claim {
     pub replays_all: bool,
 }
 
+/// How a stay ends.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::rumor) enum StayEnd {
+    /// The node is outside since the edit with this stamp, or from now on.
+    Removal(Option<HybridTime>),
+    /// The next stay has this stamp.
+    Return(HybridTime),
+}
+
 /// What the cursor does with the next rumor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::rumor) enum Verdict {
@@ -238,31 +247,28 @@ impl<P: PeerId, M: Content> Order<P, M> {
         }
     }
 
-    /// Forgets the rumors that wait and have at least this stamp. They become a hole, which a later stay can fill.
-    pub(in crate::rumor) fn forget_from(&mut self, stamp: HybridTime) {
-        for backlog in self.behind.values_mut() {
-            for (_, early) in backlog.waiting.extract_if(.., |_, early| early.position.stamp >= stamp) {
-                self.count -= 1;
-                self.bytes -= early.bytes;
-            }
-        }
-    }
-
-    /// Passes the rumors that wait, because the stay ends. The holes between them are lost. The rumors of the `next` stay are left to that
-    /// one. So are those with replay, which it is owed, too, and a hole at the end of a stream.
-    pub(in crate::rumor) fn flush(&mut self, ledger: &mut Ledger<P>, claim: Claim, next: Option<HybridTime>) {
+    /// Passes the rumors of a stay that still wait, because it ends. The holes between them are lost.
+    ///
+    /// Later rumors stay unpassed with the holes before them, which the next stay may be owed. They wait for that stay if it begins now, as
+    /// do those with replay. Otherwise the node forgets them.
+    pub(in crate::rumor) fn flush(&mut self, ledger: &mut Ledger<P>, claim: Claim, end: StayEnd) {
         self.due.clear();
         self.blocked.clear();
         for (stream, mut backlog) in std::mem::take(&mut self.behind) {
-            while let Some(first) = backlog.waiting.first_entry()
-                && next
-                    .is_none_or(|next| first.get().position.stamp < next && !first.get().replay && !claim.replays_all)
-            {
+            while let Some(first) = backlog.waiting.first_entry() {
+                let early = first.get();
+                let is_of_stay = match end {
+                    StayEnd::Removal(removed) => removed.is_none_or(|removed| early.position.stamp < removed),
+                    StayEnd::Return(next) if early.position.stamp >= next || early.replay || claim.replays_all => break,
+                    StayEnd::Return(_) => true,
+                };
                 let early = first.remove();
                 self.count -= 1;
                 self.bytes -= early.bytes;
-                self.pass_hole(ledger, claim, stream, early.previous);
-                self.pass_rumor(ledger, claim, stream, early);
+                if is_of_stay {
+                    self.pass_hole(ledger, claim, stream, early.previous);
+                    self.pass_rumor(ledger, claim, stream, early);
+                }
             }
             if !backlog.waiting.is_empty() {
                 self.behind.insert(stream, backlog);
