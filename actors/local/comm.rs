@@ -126,8 +126,8 @@ impl Invoke for CommService {
 }
 
 async fn answer_about_keys(wiring: Arc<NodeWiring>, request: Bytes) -> Result<String, CallError> {
-    let (gid, from, request) = envelope::open(&request)?;
-    Ok(envelope::write_answer(&keys::answer(&wiring, &gid, from, request).await))
+    let (gid, from, batch) = envelope::open(&request)?;
+    Ok(envelope::write_answer(&keys::answer(&wiring, &gid, from, batch).await?))
 }
 
 /// Reads the arguments of `comm.send(args, remote)`.

@@ -33,12 +33,14 @@
 //!
 //! Nothing is stored, and two states of one key are never merged.
 
+mod batch;
 mod host;
 mod names;
 mod view;
 mod wire;
 
 pub use self::{
+    batch::{Batch, MAX_BATCHES},
     host::{Closing, Config, Failure, Host, NO_HEIR, Origin, Output, Remains, Time},
     names::{KeyName, MAX_KEY_BYTES, fact_key, hash_of, text_of},
     view::{Standing, Statement, View},

@@ -1,4 +1,4 @@
-//! The questions about keys, and their answers. They travel in an [envelope](crate::envelope), by `comm.keys`.
+//! The questions about keys, and their answers. They travel in [batches](super::Batch), by `comm.keys`.
 
 use serde::{Deserialize, Serialize};
 

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// The pauses between questions that bring no progress. A guess.
-const PAUSES: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(200));
+pub(super) const PAUSES: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(200));
 
 /// How many hints are followed without a pause: to the owner, to the holder, and back after a move.
 const QUICK_HOPS: usize = 3;

@@ -20,7 +20,7 @@ use tokio::{
 };
 
 use super::{
-    locating::{follow_hosts, hosts_of, locate, until_gone},
+    locating::{PAUSES, follow_hosts, hosts_of, locate, until_gone},
     sending::{OpenLine, fail},
 };
 use crate::{
@@ -37,6 +37,9 @@ use crate::{
 
 /// How long a node remembers where a key is that it has no address of, at the least. A guess; it takes a question to find out again.
 const MEMORY_TIME: Duration = Duration::from_mins(1);
+
+/// About the memory of a line whose messages wait, with its task and its question.
+const WAITING_LINE_BYTES: usize = 6 << 10;
 
 /// A key, as the addresses of one node lead to it.
 pub(crate) struct KeyAddress {
@@ -93,6 +96,10 @@ impl KeyAddress {
             return OpenLine { wiring, line, instance }.pass_letters(letter, number, pacing);
         }
         self.check_hosted(wiring)?;
+        // `do_send` cannot wait, and would be refused in a burst to keys that start as fast as they can
+        if state.waiting.is_none() && pacing != Pacing::None {
+            letter.permit.enlarge(WAITING_LINE_BYTES);
+        }
         let room = state.queue().room(pacing);
         state.queue().push(Item::Letter(letter));
         wiring.keys.summon(line);
@@ -199,7 +206,7 @@ impl LineTask {
             Box::pin(self.leave_instance()).await;
         }
         while let Some(may_start) = self.next_need() {
-            let locating = timeout_at(wiring.time.clock.after(PATIENCE), locate(wiring, &line.name, may_start));
+            let locating = timeout_at(wiring.time.clock.after(PATIENCE), self.locate_idle(may_start));
             match self.expiring(locating, |state| state.waiting.is_none()).await {
                 Some(Ok(Ok(Some(instance)))) => self.open(instance),
                 Some(Ok(Ok(None))) => {
@@ -213,6 +220,21 @@ impl LineTask {
         }
         if line.has_refusals() {
             wiring.keys.summon(line);
+        }
+    }
+
+    /// Locates the key, and waits until nothing is under way to its instance.
+    ///
+    /// A host that was declared failed can return with the instance that the line has given up. Messages for it may still wait in the queue
+    /// of their thread, and those that the line passes on would overtake them.
+    async fn locate_idle(&self, may_start: bool) -> Result<Option<Located>, CallError> {
+        let mut pauses = PAUSES;
+        loop {
+            match locate(&self.wiring, &self.line.name, may_start).await? {
+                Some(instance) if !instance.outbox.is_idle() => {}
+                located => return Ok(located),
+            }
+            self.wiring.time.clock.sleep(pauses.pause()).await;
         }
     }
 

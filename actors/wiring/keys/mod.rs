@@ -2,6 +2,7 @@
 
 mod hosts;
 mod line;
+mod questions;
 
 use std::{
     collections::BTreeMap,
@@ -13,16 +14,17 @@ use std::{
 
 use chinwag_protocol::{
     call::CallError,
-    identity::Nid,
+    identity::{Gid, Nid},
     keys::{Answer, KeyName, Request},
     sync::Mutex,
     value::Text,
 };
-use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 
 pub(crate) use self::{
     hosts::Hosts,
     line::{KeyLine, LineRoute, LineState, Located, Refused, is_gone},
+    questions::{PlacedBatch, QuestionQueue},
 };
 use super::outboxes::{CallBounds, Item, Outbox, Outgoing};
 use crate::runtime::watch;
@@ -30,15 +32,15 @@ use crate::runtime::watch;
 /// The most lines that a node keeps although no address uses them. A guess: as many as it may have unnamed actors.
 const MAX_UNUSED_LINES: usize = 131_072;
 
-/// How many questions of one kind a node has under way to a member. A guess: far fewer than a member admits.
-const MAX_QUESTIONS: usize = 128;
-
 /// A question for the task of a host.
 pub(crate) struct Asked {
     pub from: Nid,
     pub request: Request,
     pub answer: oneshot::Sender<Answer>,
 }
+
+/// A member, a kind of question, and a group.
+type QuestionKey = (Nid, &'static str, Gid);
 
 /// The lines of a node, and the names that it hosts.
 pub(crate) struct Keys {
@@ -52,9 +54,9 @@ pub(crate) struct Keys {
     pub is_tended: AtomicBool,
     /// The hosts of the names that have lines, as the lines last followed them.
     pub views: watch::Sender<BTreeMap<Text, Arc<Hosts>>>,
-    /// The tasks of the names that this node hosts. Admission and the turns of the lines bound their questions.
+    /// The tasks of the names that this node hosts. Admission and the size of a batch bound their questions.
     hosted: Mutex<BTreeMap<Text, mpsc::UnboundedSender<Asked>>>,
-    turns: Mutex<BTreeMap<(Nid, &'static str), Weak<Semaphore>>>,
+    questions: Mutex<BTreeMap<QuestionKey, Weak<QuestionQueue>>>,
 }
 
 impl Keys {
@@ -67,7 +69,7 @@ impl Keys {
             is_tended: false.into(),
             views: watch::Sender::default(),
             hosted: Mutex::default(),
-            turns: Mutex::default(),
+            questions: Mutex::default(),
         }
     }
 
@@ -150,16 +152,17 @@ impl Keys {
         }
     }
 
-    /// Returns the places of the questions of a kind to a member.
-    pub(crate) fn turns(&self, member: Nid, kind: &'static str) -> Arc<Semaphore> {
-        let mut turns = self.turns.lock();
-        if let Some(known) = turns.get(&(member, kind)).and_then(Weak::upgrade) {
+    /// Returns the queue of the questions of a kind to a member.
+    pub(crate) fn questions(&self, member: Nid, kind: &'static str, gid: &Gid) -> Arc<QuestionQueue> {
+        let key = (member, kind, gid.clone());
+        let mut queues = self.questions.lock();
+        if let Some(known) = queues.get(&key).and_then(Weak::upgrade) {
             return known;
         }
-        turns.retain(|_, places| places.strong_count() > 0);
-        let places = Arc::new(Semaphore::new(MAX_QUESTIONS));
-        turns.insert((member, kind), Arc::downgrade(&places));
-        places
+        queues.retain(|_, queue| queue.strong_count() > 0);
+        let queue = Arc::new(QuestionQueue::new());
+        queues.insert(key, Arc::downgrade(&queue));
+        queue
     }
 
     /// Drops the messages that wait, because the node has ended. They hold its wiring.

@@ -184,6 +184,70 @@ fn messages_wait_for_a_constructor_and_fail_as_not_performed_with_it() {
     });
 }
 
+/// Returns rooms whose constructors take this long, unless their key is `quick`.
+fn slow_rooms(time: Duration) -> impl Fn(&NodeHandle, &Journal) -> PerKey<Room> {
+    move |node, journal| {
+        let journal = journal.clone();
+        let make = move |key: String, term| {
+            let journal = journal.clone();
+            async move {
+                if key != "quick" {
+                    sleep(time).await;
+                }
+                Ok::<_, String>(Room { key, term, journal, state: RoomState::default() })
+            }
+        };
+        node.group("all").per_key_async("rooms", make).takes_all().idle_after(3 * SECOND)
+    }
+}
+
+#[test]
+fn no_key_waits_for_the_constructors_of_others() {
+    for pause in [Duration::ZERO, MILLISECOND] {
+        run(cluster(1).nodes(2), slow_rooms(3 * SECOND), async |net, journal| {
+            let keys = keys(1_000);
+            for key in &keys {
+                room(&net, 0, key).tell(Say(0, 0)).await.unwrap();
+                if !pause.is_zero() {
+                    net.advance(pause).await;
+                }
+            }
+            assert_eq!(room(&net, 0, "quick").with_deadline(SECOND / 4).send(Say(0, 0)).await, Ok(1));
+            net.advance(4 * SECOND).await;
+            assert_all_lines(&journal, &keys, 0, 1);
+            assert_eq!(journal.lock().starts, keys.len() + 1);
+        });
+    }
+}
+
+#[test]
+fn tell_waits_while_the_lines_of_many_starting_keys_fill_its_room() {
+    run(cluster(1).nodes(2), slow_rooms(50 * SECOND), async |net, _| {
+        let keys = keys(20_000);
+        let accepted = keys.iter().take_while(|key| room(&net, 0, key).tell(Say(0, 0)).now_or_never().is_some());
+        assert!((5_000..11_000).contains(&accepted.count()));
+    });
+}
+
+#[test]
+fn a_drain_moves_many_states_whose_constructors_wait() {
+    let describe = |node: &NodeHandle, journal: &Journal| {
+        let of_next = journal.clone();
+        let restore = move |key, term, state| {
+            let room = Room { key, term, journal: of_next.clone(), state };
+            sleep(SECOND).map(|()| Ok::<_, String>(room))
+        };
+        rooms(node, journal).moves_state_async(|room| std::mem::take(&mut room.state), restore)
+    };
+    run(cluster(1).nodes(3), describe, async |net, _| {
+        let rooms = Vec::from_iter(keys(4_000).iter().map(|key| room(&net, 0, key)));
+        assert!(join_all(rooms.iter().map(|room| room.send(Say(0, 0)))).await.iter().all(|count| *count == Ok(1)));
+        net.drain(1);
+        net.advance(15 * SECOND).await;
+        assert!(join_all(rooms.iter().map(|room| room.send(Say(0, 1)))).await.iter().all(|count| *count == Ok(2)));
+    });
+}
+
 #[test]
 fn a_hook_saves_the_state_before_the_next_instance_starts() {
     let saved = Arc::new(Mutex::new(0));
