@@ -254,8 +254,11 @@ fn packed(message: &Packed) {
     if let Some(Ok(post)) = message.as_blob().as_ref().map(SharedPost::read) {
         assert_eq!(post.parts().map(|(_, _, letters)| letters.len()).sum::<usize>(), post.letters.len());
     }
-    if let Ok(keys::Request { question, .. }) = message.read() {
-        assert_eq!(Packed::new(&question).and_then(|packed| packed.read()).ok(), Some(question));
+    if let Ok(batch) = message.read::<keys::Batch>() {
+        assert!(batch.holding_time().as_secs() <= 1);
+        for keys::Request { question, .. } in batch.requests {
+            assert_eq!(Packed::new(&question).and_then(|packed| packed.read()).ok(), Some(question));
+        }
     }
     if let Ok(answer) = message.read::<keys::Answer>() {
         assert_eq!(Packed::new(&answer).and_then(|packed| packed.read()).ok(), Some(answer));

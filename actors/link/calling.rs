@@ -202,6 +202,8 @@ impl<N: Network> Links<N> {
             && link.open_since.get().is_some_and(|since| since.elapsed() >= age)
         {
             link.end.borrow_mut().renew();
+            // the link may close without sending a notice that it takes from now on
+            link.health.set(Health::Retired);
             link.task.wake();
         }
     }

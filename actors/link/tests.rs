@@ -261,6 +261,7 @@ fn only_a_link_of_the_given_age_is_renewed() {
         linked.send("same", 5).await.unwrap();
         assert_eq!(linked.settled().await, ("open same".to_owned(), 1));
         linked.0.renew(&linked.1, Duration::from_secs(3));
+        std::assert_matches!(linked.carry("notice", Manner::Notice).await, Carried::NoLink);
         linked.send("next", 5).await.unwrap();
         assert_eq!(linked.settled().await, ("open same next".to_owned(), 2));
     });

@@ -20,6 +20,7 @@ use crate::{
     lifecycle::Phase,
     limits::limiter::Permit,
     outbound::{
+        keys::waiting_lines,
         room::{LOCAL_BYTES, reserve, wait_for_room},
         typed::post,
         vacancy::Vacancy,
@@ -41,6 +42,9 @@ use crate::{
 
 /// How much memory the messages to an actor of this node may take until `tell` waits. A guess: some thousands of them.
 const MAX_LOCAL_BACKLOG: usize = 4 << 20;
+
+/// The same for the keys that wait for their instances. A guess: some thousands of them.
+const MAX_WAITING_LINES: usize = 32 << 20;
 
 /// The largest buffer that a thread keeps for its next message. That message may wait in it, and is charged only for its length.
 const MAX_SPARE_BYTES: usize = 256;
@@ -165,28 +169,11 @@ impl Endpoint {
             }
             Poll::Ready(())
         })))?;
-        Ok(self.pause_for_local(caller, pacing))
+        Ok(pause_beyond(wiring, self.destination(), MAX_LOCAL_BACKLOG, pacing))
     }
 
     fn destination(&self) -> Client {
         self.to.target.destination()
-    }
-
-    fn pause_for_local(&self, caller: &Caller, pacing: Pacing) -> Pause {
-        let posted = &caller.wiring().budgets.posted;
-        if pacing == Pacing::None || posted.held() <= MAX_LOCAL_BACKLOG {
-            return Pause::None;
-        }
-        let wiring = caller.wiring().clone();
-        let destination = self.destination();
-        Pause::Other(Box::pin(async move {
-            tokio::select! {
-                biased;
-                () = wiring.budgets.posted.until_room(destination, usize::MAX, |posted| posted.held_by(destination) <= MAX_LOCAL_BACKLOG) => {}
-                () = wiring.stage.until(|lifecycle| lifecycle.phase() == Phase::Ended) => {}
-            }
-            Ok(())
-        }))
     }
 
     /// Puts a packed message into the outbox, where it joins the last one if it can.
@@ -212,7 +199,13 @@ impl Endpoint {
                 Some(key) => key.post(wiring, outgoing, pacing)?,
                 None => post(wiring, &to.to.target, outgoing, pacing)?,
             };
-            Ok(room.map_or(Pause::None, Pause::Room))
+            Ok(match (room, &to.to.key) {
+                (Some(room), _) => Pause::Room(room),
+                (None, Some(key)) if key.is_waiting() => {
+                    pause_beyond(wiring, waiting_lines(), MAX_WAITING_LINES, pacing)
+                }
+                (None, _) => Pause::None,
+            })
         };
         match reserve(&wiring.budgets, self.destination(), bytes) {
             Ok(permit) => accept(self, permit),
@@ -223,6 +216,22 @@ impl Endpoint {
             }
         }
     }
+}
+
+/// Returns the pause of a paced sender, which lasts while a destination has more than `most` bytes.
+fn pause_beyond(wiring: &Arc<NodeWiring>, destination: Client, most: usize, pacing: Pacing) -> Pause {
+    if pacing == Pacing::None || wiring.budgets.posted.held() <= most {
+        return Pause::None;
+    }
+    let wiring = wiring.clone();
+    Pause::Other(Box::pin(async move {
+        tokio::select! {
+            biased;
+            () = wiring.budgets.posted.until_room(destination, usize::MAX, |posted| posted.held_by(destination) <= most) => {}
+            () = wiring.stage.until(|lifecycle| lifecycle.phase() == Phase::Ended) => {}
+        }
+        Ok(())
+    }))
 }
 
 /// Lets a message wait for the next instance of a singleton.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::wire::{Question, Request};
 
-/// How many batches of one kind a node has under way to a member. A guess: far fewer than a member admits.
+/// How many batches of one kind about one group a node has under way to a member. A guess: far fewer than a member admits.
 pub const MAX_BATCHES: usize = 128;
 
 /// The most questions of a batch, and the bytes beyond which it takes no further one. Both are guesses.
@@ -95,7 +95,8 @@ mod tests {
     use super::*;
 
     fn waiting(key_bytes: impl IntoIterator<Item = usize>) -> VecDeque<(Request, usize)> {
-        let locate = |bytes| Question::Locate { key: "k".repeat(bytes).into(), may_start: true };
+        let locate =
+            |bytes| Question::Locate { key: "k".repeat(bytes).into(), may_start: true, waited: Duration::ZERO };
         let requests =
             key_bytes.into_iter().map(|bytes| Request { name: "n".into(), hosting: None, question: locate(bytes) });
         requests.zip(0..).collect()

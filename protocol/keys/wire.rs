@@ -1,5 +1,7 @@
 //! The questions about keys, and their answers. They travel in [batches](super::Batch), by `comm.keys`.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use super::view::View;
@@ -46,6 +48,8 @@ pub enum Question {
         key: Text,
         /// Whether the host starts it if it runs nowhere.
         may_start: bool,
+        /// For how long the asker has been asking. It is told of a constructor that has failed between two of its questions.
+        waited: Duration,
     },
     /// Offers the state of a key. The answer is [`Answer::Taken`], [`Answer::Refused`] or [`Answer::Failed`].
     Take {

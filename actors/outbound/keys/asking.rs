@@ -57,8 +57,17 @@ impl BatchSender {
         }
     }
 
-    async fn deliver(self, PlacedBatch { batch, askers, place }: PlacedBatch) {
-        let answers = self.send(batch).await;
+    async fn deliver(self, PlacedBatch { batch, mut askers, place }: PlacedBatch) {
+        let abandoned = async {
+            for asker in &mut askers {
+                asker.closed().await;
+            }
+        };
+        let answers = tokio::select! {
+            biased;
+            () = abandoned => return,
+            answers = self.send(batch) => answers,
+        };
         drop(place);
         for (index, asker) in askers.into_iter().enumerate() {
             let answer = match &answers {

@@ -96,6 +96,7 @@ pub(crate) async fn locate(
         Box::pin(wiring.stage.until(|lifecycle| lifecycle.phase() != Phase::Starting)).await;
     }
     wiring.cluster.views.borrow().get(&name.gid)?;
+    let began = wiring.time.now();
     let mut pauses = PAUSES;
     let mut hops = 0;
     let mut hint = None;
@@ -109,7 +110,8 @@ pub(crate) async fn locate(
         let Some((asked, node)) = asked.and_then(|asked| Some((asked, hosts.nodes.get(&asked)?))) else {
             return Err(hosts.no_host());
         };
-        let question = Question::Locate { key: name.key.clone(), may_start };
+        let waited = wiring.time.now().saturating_sub(began);
+        let question = Question::Locate { key: name.key.clone(), may_start, waited };
         let answer = tokio::select! {
             biased;
             answer = ask(wiring, node, &name.gid, Request { name: name.name.clone(), hosting: None, question }) => answer,

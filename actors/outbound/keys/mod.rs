@@ -17,5 +17,5 @@ pub(crate) use self::{
     asking::{answer, ask},
     locating::{follow_hosts, locate},
     plain_calls::call_plainly,
-    tending::{KeyAddress, begin_tending},
+    tending::{KeyAddress, begin_tending, waiting_lines},
 };

@@ -7,7 +7,7 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{Call, CallError, ErrorKind},
+    call::{Call, CallError, Client, ErrorKind},
     identity::Nid,
     keys::KeyName,
     link::Lane,
@@ -24,6 +24,7 @@ use super::{
     sending::{OpenLine, fail},
 };
 use crate::{
+    limits::limiter::client_of,
     outbound::{posting::PATIENCE, typed::Answering},
     platform::transport::{Replier, Typed},
     runtime::{errors::stopping, task::spawn, work::WorkToken},
@@ -40,6 +41,11 @@ const MEMORY_TIME: Duration = Duration::from_mins(1);
 
 /// About the memory of a line whose messages wait, with its task and its question.
 const WAITING_LINE_BYTES: usize = 6 << 10;
+
+/// The destination that all such lines count as among the one-way messages of a node.
+pub(crate) fn waiting_lines() -> Client {
+    client_of(Client::NODE, "keys")
+}
 
 /// A key, as the addresses of one node lead to it.
 pub(crate) struct KeyAddress {
@@ -64,6 +70,11 @@ impl KeyAddress {
         KeyName::check_key(&self.name.key)?;
         begin_tending(wiring)?;
         Ok(self.line.get_or_init(|| wiring.keys.line(&self.name)))
+    }
+
+    /// Returns whether messages of this node wait for the key's instance.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.line.get().is_some_and(|line| line.is_waiting())
     }
 
     /// Adds a one-way message to the last one, if that still waits and is like it.
@@ -97,8 +108,8 @@ impl KeyAddress {
         }
         self.check_hosted(wiring)?;
         // `do_send` cannot wait, and would be refused in a burst to keys that start as fast as they can
-        if state.waiting.is_none() && pacing != Pacing::None {
-            letter.permit.enlarge(WAITING_LINE_BYTES);
+        if pacing != Pacing::None {
+            state.charge.get_or_insert_with(|| wiring.budgets.posted.charge(waiting_lines(), WAITING_LINE_BYTES));
         }
         let room = state.queue().room(pacing);
         state.queue().push(Item::Letter(letter));
@@ -246,6 +257,7 @@ impl LineTask {
             (LineRoute::Unknown, Some(queue)) => queue.items.front().map(may_start_with),
             _ => None,
         };
+        state.charge.take_if(|_| need.is_none());
         self.line.is_tended.store(need.is_some(), Ordering::SeqCst);
         need
     }

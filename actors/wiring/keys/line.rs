@@ -22,6 +22,7 @@ use tokio::sync::Notify;
 
 use crate::{
     cluster::calls::CallsOn,
+    limits::limiter::Permit,
     runtime::work::Work,
     wiring::outboxes::{CallBounds, Item, Outbox, Queue, Target},
 };
@@ -81,6 +82,8 @@ pub(crate) struct LineState {
     pub route: LineRoute,
     /// The messages that wait, if there are any.
     pub waiting: Option<Box<Queue>>,
+    /// The line's own memory while a paced sender's messages wait in it.
+    pub charge: Option<Permit>,
     bounds: CallBounds,
     /// The number of the next message that goes to an instance.
     next: u64,
@@ -124,7 +127,7 @@ impl KeyLine {
         KeyLine {
             name,
             service,
-            state: Mutex::new(LineState { route: LineRoute::Unknown, waiting: None, bounds, next: 0 }),
+            state: Mutex::new(LineState { route: LineRoute::Unknown, waiting: None, charge: None, bounds, next: 0 }),
             refusals: Mutex::new(Refusals::NONE),
             has_refusals: false.into(),
             is_tended: false.into(),

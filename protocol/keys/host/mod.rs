@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use self::records::{PeerHost, Restoring, Returning};
+use self::records::{FailedStart, PeerHost, Restoring, Returning};
 use super::{
     names::hash_of,
     view::{Standing, View},
@@ -176,7 +176,7 @@ pub struct Host {
     /// The stopped keys that are on offer to nobody.
     unoffered: BTreeSet<Text>,
     /// The keys whose constructors have failed, each with the end of its pause.
-    pauses: BTreeMap<Text, Duration>,
+    pauses: BTreeMap<Text, FailedStart>,
     returning: Returning,
     /// The keys that start here again after a move has failed.
     restoring: BTreeMap<Text, Restoring>,
@@ -285,7 +285,9 @@ impl Host {
     ///
     /// `is_answering` says whether the instance of a key has messages without an answer.
     pub fn tick(&mut self, time: Time, is_answering: impl Fn(&Text) -> bool) -> bool {
-        let over = Vec::from_iter(self.pauses.iter().filter(|(_, end)| **end <= time.now).map(|(key, _)| key.clone()));
+        let over = Vec::from_iter(
+            self.pauses.iter().filter(|(_, failed)| failed.at + FAILURE_PAUSE <= time.now).map(|(key, _)| key.clone()),
+        );
         for key in over {
             self.pauses.remove(&key);
             self.outputs.push_back(Output::Changed(key));
@@ -301,7 +303,7 @@ impl Host {
     pub fn answer(&mut self, time: Time, from: Nid, hosting: Option<u64>, question: &Question) -> Answer {
         let is_known = hosting.is_some() && self.view.hosting_of(&from) == hosting;
         match question {
-            Question::Locate { key, may_start } => self.locate(time, key, *may_start),
+            Question::Locate { key, may_start, waited } => self.locate(time, key, *may_start, *waited),
             Question::Holds { key, term } => {
                 if let Some(term) = term {
                     self.note_term(key, *term);
@@ -373,6 +375,7 @@ impl Host {
         let Some(HeldKey { phase, term, birth, .. }) = self.keys.remove(key) else { return };
         let why = failure.why().to_owned();
         let state = self.restoring.remove(key).map(|restoring| restoring.state);
+        self.pauses.insert(key.clone(), FailedStart { at: time.now, why: why.clone() });
         match phase {
             // no other host has a copy of this state
             InstancePhase::Starting { giver: None, .. } if birth != term => {
@@ -383,7 +386,6 @@ impl Host {
             InstancePhase::Starting { giver, .. } => self.conclude_take(giver, key, Answer::Failed(why)),
             _ => {}
         }
-        self.pauses.insert(key.clone(), time.now + FAILURE_PAUSE);
         self.outputs.push_back(Output::Changed(key.clone()));
     }
 
@@ -442,7 +444,7 @@ impl Host {
         !self.is_draining && self.has_quorum && self.is_settled && self.has_met_all()
     }
 
-    fn locate(&mut self, time: Time, key: &Text, may_start: bool) -> Answer {
+    fn locate(&mut self, time: Time, key: &Text, may_start: bool, waited: Duration) -> Answer {
         if let Some(HeldKey { phase, birth, .. }) = self.keys.get(key) {
             return match phase {
                 InstancePhase::Open { address } if self.has_quorum => {
@@ -467,8 +469,12 @@ impl Host {
         if self.keys.len() >= self.config.max_keys {
             return Answer::Full(self.config.max_keys as u64);
         }
-        if !self.pauses.contains_key(key) {
-            self.start(time, key, None, None, Origin::Fresh);
+        match self.pauses.get(key) {
+            Some(failed) if !waited.is_zero() && time.now <= failed.at.saturating_add(waited) => {
+                return Answer::Failed(failed.why.clone());
+            }
+            Some(_) => {}
+            None => self.start(time, key, None, None, Origin::Fresh),
         }
         Answer::Later
     }

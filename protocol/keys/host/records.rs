@@ -94,3 +94,10 @@ pub(super) struct Restoring {
     /// When the constructor is called again. `None` while it runs.
     pub due: Option<Duration>,
 }
+
+/// The last failure of a key's constructor.
+#[derive(Clone, Debug)]
+pub(super) struct FailedStart {
+    pub at: Duration,
+    pub why: String,
+}

@@ -193,7 +193,7 @@ impl HostWorld {
     }
 
     fn locate(&mut self, node: usize, key: &str) -> Option<Answer> {
-        let question = Question::Locate { key: key.into(), may_start: true };
+        let question = Question::Locate { key: key.into(), may_start: true, waited: Duration::ZERO };
         self.drive(node, |host, time| host.answer(time, nid(node), None, &question))
     }
 

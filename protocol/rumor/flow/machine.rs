@@ -162,6 +162,10 @@ impl<P: PeerId, W> Flow<P, W> {
 
     /// Keeps one search for each hole, and lets each take its next step.
     fn search<M: Content>(&mut self, context: &mut Context<'_, P, M, impl Host<P, W>>) {
+        // a hole may yet turn out to lie before the stay
+        if context.gossip.stay.awaits_stamp() && context.gossip.is_in_group() {
+            return;
+        }
         let mut before = std::mem::take(&mut self.searches);
         for (stream, hole) in context.gossip.order.holes() {
             let mut search = match before.remove(&stream) {

@@ -225,7 +225,28 @@ fn tell_waits_while_the_lines_of_many_starting_keys_fill_its_room() {
     run(cluster(1).nodes(2), slow_rooms(50 * SECOND), async |net, _| {
         let keys = keys(20_000);
         let accepted = keys.iter().take_while(|key| room(&net, 0, key).tell(Say(0, 0)).now_or_never().is_some());
-        assert!((5_000..11_000).contains(&accepted.count()));
+        assert!((4_000..6_000).contains(&accepted.count()));
+        assert_eq!(room(&net, 0, "quick").do_send(Say(0, 0)), Ok(()));
+    });
+}
+
+#[test]
+fn a_call_fails_with_its_constructor_whenever_that_does() {
+    let attempts = Arc::new(AtomicU32::new(0));
+    let counted = attempts.clone();
+    let describe = move |node: &NodeHandle, _: &Journal| {
+        let attempts = counted.clone();
+        let make = move |key: String, _| {
+            attempts.fetch_add(1, SeqCst);
+            sleep(key.parse::<u32>().unwrap() * 7 * MILLISECOND).map(|()| Err::<Room, _>("the database is down"))
+        };
+        node.group("all").per_key_async("rooms", make).takes_all()
+    };
+    run(cluster(1).nodes(2), describe, async |net, _| {
+        for answer in join_all((0..100).map(|key| room(&net, 0, &key.to_string()).send(Say(0, 0)))).await {
+            assert_eq!(answer.map_err(|why| why.kind), Err(ErrorKind::NoOffer));
+        }
+        assert_eq!(attempts.load(SeqCst), 100);
     });
 }
 
