@@ -222,6 +222,8 @@ pub struct Gossip {
     pub quiet: bool,
     /// Whether it came from a reference node, without passing a node of this project.
     pub direct: bool,
+    /// For a push, the stamp of the shared edit that lists its receiver, if that is later than the rumor. The push can overtake the edit.
+    pub listed: Option<HybridTime>,
     /// The request.
     pub request: Request<Nid, Shared>,
 }
@@ -250,6 +252,8 @@ struct Ours {
     stamp: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "fields::lenient")]
     previous: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "fields::lenient")]
+    listed: Option<String>,
 }
 
 /// The form of every request except `recv`. Each request has some of the first four fields.
@@ -298,7 +302,8 @@ impl Gossip {
         };
         match &self.request {
             Request::Push(rumor) => {
-                let ours = Ours { quiet: self.quiet, ..Ours::of_rumor(rumor, from) };
+                let listed = self.listed.map(|edit| edit.to_string());
+                let ours = Ours { quiet: self.quiet, listed, ..Ours::of_rumor(rumor, from) };
                 return push(&self.gid, rumor, &ours, stated);
             }
             Request::Offer(ids) | Request::Pull(ids) => form.ids = Some(&**ids),
@@ -328,8 +333,9 @@ impl Gossip {
             let ours = ours.unwrap_or_default();
             let from = ours.from.as_ref().and_then(|from| from.parse().ok());
             let quiet = ours.quiet;
+            let listed = ours.listed.as_ref().and_then(|edit| edit.parse().ok());
             let request = Request::Push(rumor(argument, ours)?);
-            return Ok((Gossip { gid, quiet, direct, request }, from, stated));
+            return Ok((Gossip { gid, quiet, direct, listed, request }, from, stated));
         }
         let IdsForm::<Vec<Id<Nid>>> { ids, hash, after, buckets, gid, from } = part(argument).map_err(read)?;
         let from = from.ok_or_else(|| bad("it has no sender"))?.parse::<NodeAddr>()?;
@@ -339,7 +345,11 @@ impl Gossip {
             Method::Pull => Request::Pull(ids()?),
             _ => Request::Compare { hash: hash.ok_or_else(|| bad("it has no hash"))?.0, after, buckets },
         };
-        Ok((Gossip { gid, quiet: false, direct: false, request }, Some(from), stated::stated(argument).for_gossip()))
+        Ok((
+            Gossip { gid, quiet: false, direct: false, listed: None, request },
+            Some(from),
+            stated::stated(argument).for_gossip(),
+        ))
     }
 }
 
@@ -360,6 +370,7 @@ impl Ours {
             rights: (rumor.message.rights != Rights::ALL).then_some(rumor.message.rights.bits()),
             stamp: Some(rumor.stamp.to_string()),
             previous: rumor.previous.map(|previous| previous.to_string()),
+            listed: None,
         }
     }
 }

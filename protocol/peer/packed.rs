@@ -92,7 +92,7 @@ mod tests {
         for request in
             [rumor::Request::Push(rumor(None)), rumor::Request::Offer(ids.clone()), rumor::Request::Pull(ids)]
         {
-            let body = Body::Gossip(Gossip { gid: gid.clone(), quiet: false, direct: false, request });
+            let body = Body::Gossip(Gossip { gid: gid.clone(), quiet: false, direct: false, listed: None, request });
             let request = Request { from: Some(me.clone().into()), stated: Stated::default(), body };
             let read = Request::unpack(request.method().name(), &request.to_compact(None).unwrap(), &mut None);
             assert_eq!(read, Ok((request, None)));

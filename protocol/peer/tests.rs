@@ -241,7 +241,11 @@ fn requests_of_gossip_match_the_vectors() {
     let (stated, passive) = (Stated { statement, name: "west".into(), ..Stated::default() }, Stated::default());
     let [numbered, opaque] = ids();
     let send = |name: &str, stated: &Stated, request, quiet| {
-        written_and_read(name, stated, Body::Gossip(Gossip { gid: gid("town"), quiet, direct: false, request }));
+        written_and_read(
+            name,
+            stated,
+            Body::Gossip(Gossip { gid: gid("town"), quiet, direct: false, listed: None, request }),
+        );
     };
     use rumor::Request;
     send("recv full", &stated, Request::Push(some_rumor(numbered.clone(), true, None)), true);

@@ -39,6 +39,14 @@ impl Rosters {
         Some(Interruption { removed: hybrid(back.removed), returned: Some(hybrid(back.listed)) })
     }
 
+    /// Returns the stamp of the shared edit that lists a node in a group, if it is later than `stamp`.
+    pub fn shared_listing_after(&self, gid: &Gid, nid: &Nid, stamp: HybridTime) -> Option<HybridTime> {
+        let roster = self.rosters.get(gid).filter(|roster| roster.follows && !gid.is_all())?;
+        let shared = roster.shared();
+        let edit = shared.marks.get(nid).map(|mark| mark.stamp).max(shared.base_stamp())?.hybrid_time();
+        (edit > stamp && roster.listing(nid) == Some(edit)).then_some(edit)
+    }
+
     /// Returns the stamp of the last edit of a group that this node has heard of.
     pub fn last_edit(&self, gid: &Gid) -> HybridTime {
         self.rosters.get(gid).map_or(HybridTime::ZERO, |roster| roster.latest(None).hybrid_time())

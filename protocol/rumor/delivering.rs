@@ -98,7 +98,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
             Request::Pull(_) | Request::Compare { .. } => return,
         };
-        if self.stay.note_addressed(stamp) {
+        self.note_listing(stamp);
+    }
+
+    /// Notes since when a peer lists this node. That begins a stay if the node's own view omits it.
+    pub fn note_listing(&mut self, since: HybridTime) {
+        if self.stay.note_addressed(since) {
             self.order.reconsider(&self.ledger);
         }
     }

@@ -5,7 +5,7 @@
 //! | the node's view lists it by an edit | that of the edit |
 //! | the node's view lists it because it has declared the group | the birth of its process |
 //! | a peer sends it a rumor, and the view that it has put itself omits it | that of its put |
-//! | a peer sends it a rumor, and the view that it has from others omits it | that of the rumor |
+//! | a peer sends it a rumor, and the view that it has from others omits it | that of the rumor, or of a later shared edit that the peer states |
 //!
 //! In the last case, no edit tells the node when that peer stops listing it. It therefore compares only with peers that say they list it.
 //!

@@ -159,7 +159,7 @@ fn body(net: &Net, liar: usize, about: usize, rng: &mut ChaCha8Rng) -> Body {
         let sequence = if rng.random() { rng.random_range(1..40) } else { 1 << rng.random_range(5..48) };
         Id::Numbered { origin: victim.key(), token: incarnation.life, sequence }
     };
-    let gossip = |gid: Gid, request| Body::Gossip(Gossip { gid, quiet: true, direct: false, request });
+    let gossip = |gid: Gid, request| Body::Gossip(Gossip { gid, quiet: true, direct: false, listed: None, request });
     let group = if rng.random() { gid(net.group()) } else { Gid::all() };
     match rng.random_range(0..6) {
         0 | 1 => {

@@ -9,7 +9,7 @@ use std::{sync::Arc, time::Duration};
 use actix::{Context, Handler};
 use chinwag_protocol::{
     call::{CallError, ErrorKind, Reply},
-    clock::ClockReading,
+    clock::{ClockReading, HybridTime},
     group::Member,
     identity::{Gid, Nid},
     peer::{self, Method, Shared},
@@ -55,6 +55,8 @@ struct IncomingRequest {
     is_quiet: bool,
     /// Whether a reference node has sent it.
     is_direct: bool,
+    /// See [`peer::Gossip::listed`].
+    listed: Option<HybridTime>,
     arrived: Duration,
     time: Option<ClockReading>,
     deadline: Instant,
@@ -76,7 +78,7 @@ impl IncomingRequest {
     fn read(FromPeer { request, arc, origin }: FromPeer, arrived: Duration) -> Result<IncomingRequest, CallError> {
         let method = request.method();
         let peer::Request { from, stated, body } = request;
-        let peer::Body::Gossip(peer::Gossip { gid, quiet, direct, request }) = body else {
+        let peer::Body::Gossip(peer::Gossip { gid, quiet, direct, listed, request }) = body else {
             return Err(unknown_method("gossip", method.name()));
         };
         Ok(IncomingRequest {
@@ -89,6 +91,7 @@ impl IncomingRequest {
             arc,
             is_quiet: quiet,
             is_direct: direct,
+            listed,
             arrived,
             time: stated.time,
             deadline: origin.deadline(),
@@ -159,11 +162,14 @@ impl Gossip {
             _ => None,
         };
         let awaited = pushed.filter(|_| !incoming.is_quiet).map(|rumor| rumor.id.clone());
-        let IncomingRequest { gid, method, from, request, arc, is_quiet, deadline, .. } = incoming;
+        let IncomingRequest { gid, method, from, request, arc, is_quiet, listed, deadline, .. } = incoming;
         let awaits_result = !is_quiet && method != Method::Offer;
         let ((answer, reception, result), performed) = self.drive(&gid, |group, entry, state, out| {
             if let Some(Member { nid, node }) = from {
                 group.note_sender(nid, node, method, &entry.members);
+            }
+            if let Some(edit) = listed {
+                group.machine.note_listing(edit.min(state.hybrid_clock.read()));
             }
             let (answer, has_taken_arc) = group.respond(entry, state, sender, request, arc, out);
             let relays = out.iter().any(|output| matches!(output, rumor::Output::Send { .. }));

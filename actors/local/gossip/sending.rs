@@ -47,7 +47,13 @@ impl Gossip {
                     // Only the origin may hold the rumors that a stream waits for. Any other request can go to another member.
                     let is_direct = !is_sought_from(group, to, &request) || !self.state.paths.has_stalled(to);
                     let writer = writer.get_or_insert_with(|| self.writer());
-                    let message = writer.message(gid, request, group.handover(token), own_push.is_none());
+                    let listed = match &request {
+                        rumor::Request::Push(rumor) => {
+                            self.state.rosters.borrow().shared_listing_after(gid, &to, rumor.stamp)
+                        }
+                        _ => None,
+                    };
+                    let message = writer.message(gid, request, group.handover(token), listed, own_push.is_none());
                     let method = message.request().method();
                     let timeout = group.request_timeout();
                     let is_entry = method == Method::Compare && std::mem::take(&mut group.is_entering);

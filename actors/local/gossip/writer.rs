@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use chinwag_protocol::{
+    clock::HybridTime,
     group::Member,
     identity::{Gid, Nid},
     peer::{Body, Gossip, Outgoing, Shared, Stated},
@@ -28,12 +29,13 @@ impl Writer {
         gid: &Gid,
         request: Request<Nid, Shared>,
         arc: Option<Handover>,
+        listed: Option<HybridTime>,
         quiet: bool,
     ) -> Outgoing {
-        if let Some(last) = self.last.as_ref().filter(|last| arc.is_none() && carries(last, &request, quiet)) {
+        if let Some(last) = self.last.as_ref().filter(|last| arc.is_none() && carries(last, &request, listed, quiet)) {
             return last.clone();
         }
-        let body = Body::Gossip(Gossip { gid: gid.clone(), quiet, direct: false, request });
+        let body = Body::Gossip(Gossip { gid: gid.clone(), quiet, direct: false, listed, request });
         let from = Some(self.from.clone());
         let stated = self.stated.clone();
         let request = chinwag_protocol::peer::Request { from, stated, body };
@@ -45,14 +47,16 @@ impl Writer {
 }
 
 /// Whether a message carries the same request. Compares payloads and lists of ids by address only.
-fn carries(message: &Outgoing, request: &Request<Nid, Shared>, quiet: bool) -> bool {
-    let Body::Gossip(Gossip { quiet: is_quiet, request: carried, .. }) = &message.request().body else { return false };
+fn carries(message: &Outgoing, request: &Request<Nid, Shared>, listed: Option<HybridTime>, quiet: bool) -> bool {
+    let Body::Gossip(Gossip { quiet: is_quiet, listed: stated, request: carried, .. }) = &message.request().body else {
+        return false;
+    };
     match (carried, request) {
         (Request::Offer(one), Request::Offer(other)) => Arc::ptr_eq(one, other),
         (Request::Push(one), Request::Push(other)) => {
             let key = |rumor: &Rumor<Nid, Shared>| (rumor.hop, rumor.age, rumor.urgency);
             let same = Arc::ptr_eq(&one.message, &other.message) && one.id == other.id && key(one) == key(other);
-            same && *is_quiet == quiet
+            same && *stated == listed && *is_quiet == quiet
         }
         _ => false,
     }
@@ -95,7 +99,7 @@ mod tests {
         let stated = Stated { statement: Statement::default(), name: "west".into(), ..Stated::default() };
         let mut writer = Writer::new(Member::from(NodeAddr::new("127.0.0.1", 2)), stated);
         let message = Arc::new(Message::new(Value::Null, Remote::new("s", "m")));
-        let mut send = |request, quiet| writer.message(&Gid::all(), request, None, quiet);
+        let mut send = |request, quiet| writer.message(&Gid::all(), request, None, None, quiet);
         let same = |one: &Outgoing, other: &Outgoing| std::ptr::eq(one.request(), other.request());
         let first = send(push(&message, 1), true);
         assert_eq!(first.request().stated, Stated::default(), "a passive node states nothing");

@@ -42,6 +42,8 @@ enum CompactGossipRequest<'a> {
     Offer(Vec<IdForm<'a>>),
     Pull(Vec<IdForm<'a>>),
     Compare(u64, Option<IdForm<'a>>, Vec<u64>),
+    /// A push with [`Gossip::listed`].
+    PushToNewcomer(CompactRumor<'a>, HybridTime),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -173,12 +175,18 @@ impl<'a> CompactRumor<'a> {
 }
 
 pub(super) fn write_request(whole: &Request, arc: Option<&Handover>) -> Option<Packed> {
-    let Body::Gossip(Gossip { gid, quiet, request, .. }) = &whole.body else { return None };
+    let Body::Gossip(Gossip { gid, quiet, listed, request, .. }) = &whole.body else { return None };
     let mut text = Text::default();
     let request = match request {
         // the answer would be that of the rumor's call
         rumor::Request::Push(rumor) if !quiet && !rumor.message.is_bundle() => return None,
-        rumor::Request::Push(rumor) => CompactGossipRequest::Push(CompactRumor::of(rumor, &mut text)?),
+        rumor::Request::Push(rumor) => {
+            let rumor = CompactRumor::of(rumor, &mut text)?;
+            match *listed {
+                Some(edit) => CompactGossipRequest::PushToNewcomer(rumor, edit),
+                None => CompactGossipRequest::Push(rumor),
+            }
+        }
         rumor::Request::Offer(ids) => CompactGossipRequest::Offer(ids.iter().map(IdForm::of).collect()),
         rumor::Request::Pull(ids) => CompactGossipRequest::Pull(ids.iter().map(IdForm::of).collect()),
         rumor::Request::Compare { hash, after, buckets } => {
@@ -194,15 +202,18 @@ pub(super) fn read_request(bytes: &[u8], last: &mut Option<Member>) -> Result<(R
     let CompactGossip { from, stated, gid, quiet, request, arc } = postcard::from_bytes(bytes).map_err(bad)?;
     let arc = arc.filter(Handover::is_bounded);
     let ids = |ids: Vec<IdForm<'_>>| ids.into_iter().map(IdForm::read).collect::<Result<Arc<[_]>, _>>();
+    let listed = if let CompactGossipRequest::PushToNewcomer(_, edit) = request { Some(edit) } else { None };
     let request = match request {
-        CompactGossipRequest::Push(rumor) => rumor::Request::Push(rumor.read()?),
+        CompactGossipRequest::Push(rumor) | CompactGossipRequest::PushToNewcomer(rumor, _) => {
+            rumor::Request::Push(rumor.read()?)
+        }
         CompactGossipRequest::Offer(offered) => rumor::Request::Offer(ids(offered)?),
         CompactGossipRequest::Pull(wanted) => rumor::Request::Pull(ids(wanted)?),
         CompactGossipRequest::Compare(hash, after, buckets) => {
             rumor::Request::Compare { hash, after: after.map(IdForm::read).transpose()?, buckets }
         }
     };
-    let gossip = Gossip { gid: Gid::new(gid)?, quiet, direct: false, request };
+    let gossip = Gossip { gid: Gid::new(gid)?, quiet, direct: false, listed, request };
     let stated = stated.read()?.for_gossip();
     Ok((Request { from: from.read_sender(last)?, stated, body: Body::Gossip(gossip) }, arc))
 }
@@ -323,7 +334,21 @@ mod tests {
         Request {
             from: Some(from.into()),
             stated,
-            body: Body::Gossip(Gossip { gid: Gid::all(), quiet: true, direct: false, request }),
+            body: Body::Gossip(Gossip { gid: Gid::all(), quiet: true, direct: false, listed: None, request }),
+        }
+    }
+
+    #[test]
+    fn a_push_to_a_newcomer_keeps_the_stamp_of_its_edit_in_both_forms() {
+        let mut request = push(5);
+        let edit = Some(HybridTime::new(77));
+        if let Body::Gossip(gossip) = &mut request.body {
+            gossip.listed = edit;
+        }
+        let (compact, _) = Request::unpack("recv", &request.to_compact(None).unwrap(), &mut None).unwrap();
+        let call = crate::peer::Outgoing::from(request).call();
+        for read in [compact, Request::read(crate::peer::Method::Recv, &call.arguments).unwrap()] {
+            std::assert_matches!(read.body, Body::Gossip(Gossip { listed, .. }) if listed == edit);
         }
     }
 

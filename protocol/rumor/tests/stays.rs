@@ -152,3 +152,11 @@ fn an_own_rumor_that_comes_back_to_a_sender_outside_does_not_date_its_stay() {
     driver.ask(&mut guest, 1, Request::Push(rumor(StreamId { origin: 0, ..STREAM }.rumor(1), 1)));
     assert!(guest.stay() > Some(stamp(2)), "{:?}", guest.stay());
 }
+
+#[test]
+fn a_push_that_overtakes_the_edit_begins_the_stay_with_that_edit() {
+    let (mut driver, mut guest) = (Driver::of(1), outsider());
+    guest.follow(Tenure::Unlisted { since: Duration::ZERO, own_put: None }, born_at(1), Phase::Ready);
+    guest.note_listing(stamp(3));
+    assert_eq!(driver.push_all(&mut guest, &[2, 3]), ["run 3"]);
+}
