@@ -200,8 +200,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         let is_young = age < self.fresh_age();
         let is_fresh = is_young && !self.has_arcs_under_way(turn.now);
-        // a rumor from before the stay has been spread, unless it has just started
-        let is_spreading = is_young || self.is_from_stay(&rumor);
+        // A rumor from before the stay has been spread, unless it has just started and its sender relies on this node. The nodes that have
+        // entered with this one might take its push for the beginning of their stays.
+        let is_spreading = self.is_from_stay(&rumor) || (is_young && !expected.compared);
         let spreads = is_spreading && !is_covered && (!expected.compared || is_fresh);
         let id = rumor.id.clone();
         // A reference node must not get the rumor back.

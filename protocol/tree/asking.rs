@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::wire::{Answer, Gathered};
-use crate::call::{CallError, ErrorKind};
+use crate::call::{CallError, ErrorKind, Performed};
 
 /// The shortest pause between two questions. A guess.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(20);
@@ -54,6 +54,8 @@ pub struct Asking {
     sent: u32,
     /// The number of the latest request that has carried the task, or has found the relay working. Earlier ones tell nothing new.
     latest: u32,
+    /// How many requests with the task the relay may have taken. A refusal of one says nothing of the others.
+    unrefused: u32,
     was_working: bool,
     silent_since: Option<Duration>,
     due: Duration,
@@ -68,6 +70,7 @@ impl Asking {
             form: Form::Hashed,
             sent: 0,
             latest: 0,
+            unrefused: 0,
             was_working: false,
             silent_since: Some(Duration::ZERO),
             due: (time / 16).max(SHORTEST_PAUSE),
@@ -90,6 +93,7 @@ impl Asking {
         if form != Form::Question {
             self.form = form;
             self.latest = self.sent;
+            self.unrefused += 1;
         }
         Step::Send(self.sent, form)
     }
@@ -116,6 +120,13 @@ impl Asking {
         if answer.is_ok() {
             self.silent_since = None;
         }
+        let is_refused = match &answer {
+            Ok(answer) => matches!(answer, Answer::Differs),
+            Err(why) => why.performed() == Performed::No,
+        };
+        if is_refused && form != Form::Question {
+            self.unrefused = self.unrefused.saturating_sub(1);
+        }
         match answer {
             Ok(Answer::Done(gathered)) => Step::End(Verdict::Done(gathered)),
             Ok(_) if number < self.latest => Step::Wait,
@@ -137,7 +148,7 @@ impl Asking {
             }
             Err(why) if why.kind == ErrorKind::DeadlineExceeded => Step::Wait,
             Err(why) if number > 1 && why.is_refusal() => ended(&why),
-            Err(_) if form == Form::Question => Step::Wait,
+            Err(_) if form == Form::Question || (is_refused && self.unrefused > 0) => Step::Wait,
             Err(why) => Step::End(Verdict::Failed(why)),
         }
     }

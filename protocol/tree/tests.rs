@@ -70,6 +70,17 @@ fn a_lost_task_is_sent_again_but_not_to_a_process_that_has_replaced_its_receiver
 }
 
 #[test]
+fn the_refusal_of_a_repeated_task_waits_for_the_outcome_of_the_first() {
+    let (mut asking, _) = Asking::begin(4, Duration::from_secs(5));
+    let now = asking.due();
+    let busy = CallError::new(ErrorKind::Busy, "full");
+    assert_eq!(asking.tick(now), Step::Send(2, Form::Question));
+    assert_eq!(asking.answered(now, (2, Form::Question), Ok(Answer::Lacks)), Step::Send(3, Form::Hashed));
+    assert_eq!(asking.answered(now, (3, Form::Hashed), Err(busy.clone())), Step::Wait);
+    assert_eq!(asking.answered(now, (1, Form::Hashed), Err(busy.clone())), Step::End(Verdict::Failed(busy)));
+}
+
+#[test]
 fn a_relay_finds_its_part_only_in_an_equal_view() {
     let all = members(9);
     let (view, hashed) = (Group::from(all.clone()), Members::hashed(&all[3..6]));

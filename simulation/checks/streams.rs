@@ -7,6 +7,7 @@ use std::{
 };
 
 use super::{
+    assumptions::may_look_earlier,
     future::CheckFuture,
     losses::{Counters, until_delivered},
     reports::Reports,
@@ -224,6 +225,8 @@ impl<'a> StreamAudit<'a> {
         let first_performed = self.reach(node, lives).map_or(u32::MAX, |reach| reach.start);
         let first_owed = Streams::of(net).accepted_by(entry.number, ready).min(first_performed);
         history.exempts(Exemption::BeforeEntry, take_out(&mut missing, &(0..first_owed)));
+        let may_be_skipped = may_look_earlier(net, history, ready, entry.process.0, entry.start);
+        history.exempts(Exemption::WrongClockJudged, may_be_skipped && take_out(&mut missing, &(0..first_performed)));
         // what a process has run shows how far the origin had come, unless that knowledge has ended with it
         let witnesses = timeline.lives.iter().filter(|(process, life)| {
             life.ended == Duration::MAX
