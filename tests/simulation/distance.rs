@@ -494,7 +494,7 @@ fn a_large_rumor_on_slow_lines_reaches_each_member_once() {
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn members_report_the_gap_of_an_origin_that_has_ended_and_wait_for_a_silent_one() {
     // with this seed, the small rumor reaches every member first
-    let simulation = Simulation::realistic(2).latency(Latency::Constant(40)).bandwidth(125_000);
+    let simulation = Simulation::realistic(1).latency(Latency::Constant(40)).bandwidth(125_000);
     with_sinks(simulation, 4, async |net, sinks| {
         let group = net.node(0).with_deadline(Duration::from_millis(100)).group(GROUP);
         drop(group.gossip().send(("x".repeat(sized(1_000_000, 2_000_000)),), &Remote::new("sink", "note")).await);
