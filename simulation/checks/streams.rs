@@ -225,8 +225,11 @@ impl<'a> StreamAudit<'a> {
         let first_performed = self.reach(node, lives).map_or(u32::MAX, |reach| reach.start);
         let first_owed = Streams::of(net).accepted_by(entry.number, ready).min(first_performed);
         history.exempts(Exemption::BeforeEntry, take_out(&mut missing, &(0..first_owed)));
-        let may_be_skipped = may_look_earlier(net, history, ready, entry.process.0, entry.start);
-        history.exempts(Exemption::WrongClockJudged, may_be_skipped && take_out(&mut missing, &(0..first_performed)));
+        if may_look_earlier(net, history, ready, entry.process.0, entry.start) {
+            let since = ready.max(timeline.lives[&entry.process].started);
+            let unheard = Streams::of(net).accepted_by(entry.number, timeline.spread(since, since));
+            history.exempts(Exemption::WrongClockJudged, take_out(&mut missing, &(0..unheard.min(first_performed))));
+        }
         // what a process has run shows how far the origin had come, unless that knowledge has ended with it
         let witnesses = timeline.lives.iter().filter(|(process, life)| {
             life.ended == Duration::MAX
