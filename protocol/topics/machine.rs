@@ -611,7 +611,7 @@ impl Topics {
         self.ending = Some(ending);
         if self.is_active {
             for peer in self.peers.values_mut() {
-                peer.feed.push(Item::End);
+                peer.feed.push(if ending == Ending::Stop { Item::End } else { Item::Leave });
             }
             self.busy.0.extend(self.peers.keys());
         }

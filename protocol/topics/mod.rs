@@ -22,7 +22,7 @@
 //! |---|---|
 //! | a publisher has learned of a subscription late | the publisher, if it has ever published on the topic |
 //! | a publisher has dropped messages, because a member stalled, lost the feed, or takes gaps and has a thin line | the publisher |
-//! | a publisher is gone, perhaps with messages that it had not sent | the subscriber's node, if it has had a message of it on the topic |
+//! | a publisher has left or is gone, perhaps with messages that it had not sent | the subscriber's node, if it has had a message of it on the topic |
 //! | a publisher cannot reach a member, which reaches it | the publisher, in its answers |
 //! | the subscriber's node has left the group | that node |
 //! | a subscriber has taken nothing for the stall time, or lets nobody [wait](WhenSlow) | the subscriber's node |

@@ -173,6 +173,19 @@ fn a_publisher_that_ends_in_order_leaves_no_gap_and_one_that_fails_does() {
 }
 
 #[test]
+fn a_publisher_that_leaves_and_runs_on_leaves_a_gap() {
+    let mut world = TopicWorld::new(2);
+    let id = world.subscribe(0, "room");
+    world.nodes[1].knows_members(world.now);
+    world.settle();
+    assert!(world.publish(1, "room", &Packed::NOTHING));
+    world.nodes[1].leave();
+    world.settle();
+    let taken: Vec<_> = std::iter::from_fn(|| world.nodes[0].take(id)).skip(1).collect();
+    assert_eq!(taken, [Delivery::Gap(Gap { publisher: Some(world.nids[1]), missed: None })]);
+}
+
+#[test]
 fn a_message_that_reaches_a_node_after_it_has_left_is_followed_by_a_gap() {
     let mut world = TopicWorld::new(2);
     let id = world.subscribe(0, "room");

@@ -154,6 +154,8 @@ pub(super) enum Item {
     Complete,
     /// The sender stops, and has sent all its messages.
     End,
+    /// The sender leaves and runs on. It may publish again before this node hears of its return.
+    Leave,
 }
 
 impl Item {
@@ -167,7 +169,7 @@ impl Item {
                 Item::Gap(topic, _) | Item::Interest(topic, _) | Item::Late(topic) | Item::Withdrawn(topic, _) => {
                     topic.len()
                 }
-                Item::Complete | Item::End => 0,
+                Item::Complete | Item::End | Item::Leave => 0,
             }
     }
 }

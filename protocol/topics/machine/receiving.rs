@@ -130,11 +130,12 @@ impl Topics {
                 self.set_present(from, &name, id, Some(Presence { key, state }))?;
             }
             Item::Complete => self.peers.get_mut(&from)?.unknown_since = None,
-            Item::End => {
+            last @ (Item::End | Item::Leave) => {
                 let incoming = self.peers.get(&from)?.incoming;
                 // A member stops sending to a node that leaves. Messages under way can arrive after the gap of the leave, so another gap
                 // has to follow them.
-                let end = if self.ending == Some(Ending::Leave) { FeedEnd::Abrupt } else { FeedEnd::Orderly };
+                let has_left = matches!(last, Item::Leave) || self.ending == Some(Ending::Leave);
+                let end = if has_left { FeedEnd::Abrupt } else { FeedEnd::Orderly };
                 self.forget(now, from, end);
                 let peer = self.peers.get_mut(&from)?;
                 peer.incoming = incoming;
