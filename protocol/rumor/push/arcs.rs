@@ -28,6 +28,10 @@ use crate::{
 /// The most members that an arc leaves out. Further ones get a duplicate.
 const MAX_SKIPPED: usize = 16;
 
+/// An arc that leaves out this many members is divided even if that opens links. A joined arc can pass whole from one member to the next,
+/// and would forget its first relays. Such a relay takes a part that comes back to it for served.
+const MAX_SKIPPED_WHEN_JOINED: usize = MAX_SKIPPED / 2;
+
 /// What happens to the parts of an arc in which this node has no link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UnlinkedParts {
@@ -220,7 +224,7 @@ impl Handover {
             |peer: P| !unfit.contains(&peer) && !self.skipped.contains(&ring.position_of(peer)) && ring.contains(peer);
         let count = places.len() - holes.len();
         let wanted = fanout.min(count);
-        let joins = unlinked == UnlinkedParts::Joined && count > fanout;
+        let joins = unlinked == UnlinkedParts::Joined && count > fanout && self.skipped.len() < MAX_SKIPPED_WHEN_JOINED;
         let mut parts: Vec<(ArcPart<P>, bool)> = Vec::with_capacity(wanted);
         for number in 0..wanted {
             let start = number * count / wanted;
@@ -299,6 +303,26 @@ mod tests {
             let served = Vec::from_iter(parts.iter().flat_map(|(_, part)| part.members(&everybody)));
             let has_fit = arc.members(&ring).any(|member| !unfit.contains(&member));
             prop_assert!(!has_fit || served.into_iter().eq(arc.members(&everybody)));
+        }
+
+        #[test]
+        fn a_rumor_reaches_each_member_once_if_each_has_a_link_only_to_the_next(
+            count in 2_u32..300, fanout in 3_usize..9, seed: u64,
+        ) {
+            let (ring, mut chance) = (Ring::from_iter(0..count), Chance::new(seed));
+            let mut waiting = vec![(0, Handover::whole(&ring, 0, &mut chance))];
+            let mut reached = BTreeSet::from([0]);
+            while let Some((me, mut arc)) = waiting.pop() {
+                let place = ring.place_of(ring.position_of(me)).expect("a relay is a member");
+                let linked = Ring::from_iter([ring.at(place + 1)]);
+                let view = RingView { members: &ring, linked: Some(&linked), silent: &BTreeSet::new() };
+                arc.skip(ring.position_of(me));
+                for (peer, part) in arc.split(&view, me, fanout, UnlinkedParts::Joined, &[], &mut chance) {
+                    prop_assert!(reached.insert(peer), "{peer} is reached twice");
+                    waiting.push((peer, part));
+                }
+            }
+            prop_assert_eq!(reached.len(), ring.len());
         }
 
         #[test]
