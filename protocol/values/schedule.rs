@@ -318,7 +318,9 @@ impl Schedule {
         if let Some(search) = &mut self.search {
             return search.note(peer, outcome);
         }
-        let is_wanted = self.preferred.is_some() || matches!(outcome, Outcome::Pulled { differed: true, .. });
+        // A peer that has not caught up differs because it lacks values. If it has left the group, it always will.
+        let has_found_news = matches!(outcome, Outcome::Pulled { differed: true, has_caught_up: true });
+        let is_wanted = self.preferred.is_some() || has_found_news;
         self.pause = if is_wanted { PAUSE[0] } else { (2 * self.pause).clamp(PAUSE[0], PAUSE[1]) };
         self.due = now + self.pause;
         self.ended = Some(now);

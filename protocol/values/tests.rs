@@ -314,3 +314,21 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn comparisons_become_rare_if_only_a_peer_that_has_not_caught_up_differs() {
+    let nodes = [1, 2].map(|port| NodeAddr::new("127.0.0.1", port));
+    let (me, members) = (nodes[0].key(), Group::from_iter(nodes));
+    for (has_caught_up, last_pause) in [(true, 1), (false, 16)] {
+        let mut schedule = Schedule::default();
+        schedule.set_members(&me, &members);
+        schedule.declare_caught_up();
+        let mut now = Duration::ZERO;
+        for _ in 0..10 {
+            now = schedule.due();
+            let peer = schedule.next(now, &me, &members, 0).unwrap();
+            schedule.ended(now, peer, &members, Outcome::Pulled { differed: true, has_caught_up });
+        }
+        assert_eq!(schedule.due(), now + Duration::from_secs(last_pause));
+    }
+}
