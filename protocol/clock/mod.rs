@@ -197,8 +197,7 @@ impl HybridClock {
         self.raise(now, reading.stamp);
     }
 
-    /// Takes the reading in the answer to a request that was sent at the uptime `asked`. `peer` is a hash of the peer's id. The first
-    /// answer ends the time before the node's birth.
+    /// Takes the reading in the answer to a request that was sent at the uptime `asked`. `peer` is a hash of the peer's id.
     pub fn hear_answer(&mut self, now: LocalTime, peer: u64, asked: Duration, reading: ClockReading) {
         // The peer has read its clock at some moment of the round trip. Of all such moments, the one counts at which both clocks differ
         // least, so that no delay makes equal clocks differ.
@@ -212,10 +211,10 @@ impl HybridClock {
         }
         self.witnesses.reserve_exact(1);
         self.witnesses.push(Witness { peer, start });
-        self.be_born(now);
     }
 
-    /// Stamps the birth of the process, unless it has one. A node does so when it has nobody to ask, or has waited long enough.
+    /// Stamps the birth of the process, unless it has one. A node does so at the first answer of a node that it joins through, when it
+    /// has nobody to ask, or when it has waited long enough. Any other peer may be a newcomer that knows as little of the time.
     pub fn be_born(&mut self, now: LocalTime) {
         if self.birth.is_none() {
             self.latest = self.read(now);
@@ -225,7 +224,7 @@ impl HybridClock {
         }
     }
 
-    /// Returns the birth of the node, or `None` while it waits for the first answer of a peer.
+    /// Returns the birth of the node, or `None` while it waits for the first answer of a seed.
     pub const fn birth(&self) -> Option<Birth> {
         self.birth
     }
