@@ -61,6 +61,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         if let Some(claim) = before {
             self.order.flush(&mut self.ledger, claim, since.map_or(StayEnd::Removal(removed), StayEnd::Return));
+            self.ledger.note_end_of_stay();
         }
         if since.is_some() {
             self.order.reconsider(&self.ledger);

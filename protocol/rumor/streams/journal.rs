@@ -26,4 +26,6 @@ pub(super) struct Unfinished {
     pub waiting: BTreeMap<u64, Position>,
     /// How many messages have begun and not ended.
     pub running: u64,
+    /// The last one that still waited when a stay ended. The next process is not owed the rumors up to it.
+    pub last_of_former_stay: Position,
 }

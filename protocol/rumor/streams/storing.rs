@@ -6,7 +6,8 @@
 //! its messages have ended     finish
 //! ```
 //!
-//! The rumors of a stream begin in their order, so one stored cursor and one count say all this.
+//! The rumors of a stream begin in their order, so one stored cursor and one count say all this. A rumor that still waits when its stay
+//! ends is stored as begun, because the next process would skip it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,7 +16,7 @@ use std::{
 };
 
 use super::{
-    journal::Journal,
+    journal::{Journal, Unfinished},
     order::Gap,
     position::{Position, StreamId},
     streamless::IdCache,
@@ -172,6 +173,17 @@ impl<P: PeerId> Ledger<P> {
         self.move_cursor(stream, position);
     }
 
+    /// Notes that the stay has ended to which all rumors belong that wait for their services.
+    pub(in crate::rumor) fn note_end_of_stay(&mut self) {
+        let Some(journal) = &mut self.journal else { return };
+        for (stream, unfinished) in &mut journal.unfinished {
+            if let Some((_, last)) = unfinished.waiting.last_key_value() {
+                unfinished.last_of_former_stay = *last;
+                journal.changed.insert(*stream);
+            }
+        }
+    }
+
     pub(super) fn has_unbegun(&self, stream: StreamId<P>) -> bool {
         let unfinished = self.journal.as_ref().and_then(|journal| journal.unfinished.get(&stream));
         unfinished.is_some_and(|unfinished| !unfinished.waiting.is_empty())
@@ -274,13 +286,15 @@ impl<P: PeerId> Ledger<P> {
 
 impl<P: Ord> Journal<P> {
     fn stored(&self, stream: StreamId<P>, record: &StreamRecord) -> StoredStream {
-        let unfinished = self.unfinished.get(&stream);
-        let cursor = match unfinished {
-            Some(unfinished) if !unfinished.waiting.is_empty() => unfinished.begun,
-            _ => record.cursor,
+        let (cursor, unended) = match self.unfinished.get(&stream) {
+            None => (record.cursor, 0),
+            Some(Unfinished { waiting, running, .. }) if waiting.is_empty() => (record.cursor, *running),
+            Some(&Unfinished { begun, running, last_of_former_stay: last, .. }) if last.sequence > begun.sequence => {
+                (last, running.saturating_add(last.messages.saturating_sub(begun.messages)))
+            }
+            Some(&Unfinished { begun, running, .. }) => (begun, running),
         };
-        let interrupted = self.interrupted.get(&stream).copied().unwrap_or(0);
-        let running = unfinished.map_or(0, |unfinished| unfinished.running).saturating_add(interrupted);
+        let running = unended.saturating_add(self.interrupted.get(&stream).copied().unwrap_or(0));
         StoredStream { service: record.service.clone(), head: record.head, cursor, floor: record.floor, running }
     }
 }

@@ -3,7 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::{order::STREAM, *};
-use crate::rumor::streams::{SeenChange, StoredGossip};
+use crate::{
+    lifecycle::Phase,
+    rumor::streams::{SeenChange, StoredGossip},
+    tenure::Tenure,
+};
 
 /// Returns a process that continues with what is stored.
 pub(super) fn process(me: u32, stored: &StoredGossip<u32>) -> GossipNode {
@@ -48,6 +52,22 @@ fn what_had_begun_is_a_gap_and_what_still_waited_runs() {
     assert_eq!(driver.push_all(&mut next, &[4, 3, 2, 1]), NOTHING);
     next.report_interrupted();
     assert_eq!(deliveries(&driver.deliver(&mut next, Vec::new())), ["gap of 1", "run 3", "run 4"]);
+}
+
+#[test]
+fn what_still_waited_after_the_end_of_its_stay_is_a_gap() {
+    let (mut driver, mut stored) = (Driver::of(1), StoredGossip::default());
+    let mut former = process(0, &stored);
+    driver.push_all(&mut former, &[1, 2, 3]);
+    assert!(former.follow(Tenure::NONE, None, Phase::Ready));
+    former.ledger_mut().begin(&STREAM.rumor(1), 1);
+    former.ledger_mut().finish(&STREAM.rumor(1), 1);
+    store(&mut former, &mut stored);
+
+    let mut next = process(0, &stored);
+    next.report_interrupted();
+    assert_eq!(deliveries(&driver.deliver(&mut next, Vec::new())), ["gap of 2"]);
+    assert_eq!(driver.push_all(&mut next, &[2, 3, 4]), ["run 4"]);
 }
 
 #[test]
