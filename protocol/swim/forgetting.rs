@@ -82,6 +82,10 @@ impl<P: PeerId> Swim<P> {
         if std::mem::take(&mut member.is_remnant) {
             member.errands.inquire = !member.incarnation.is_passive();
             self.forgetting.remnants -= 1;
+            // a probe that is under way may have left while the node still knew these groups, and then does not ask for them
+            for flight in self.flights.values_mut().filter(|flight| flight.peer == member.peer) {
+                flight.inquire = false;
+            }
         }
     }
 
