@@ -277,7 +277,8 @@ impl Net {
         }
         self.chronicle(Occurrence::End { node: index, is_clean: has_stopped });
         if self.lives(index) && (self.0.seeded > 0 || self.0.has_handlers || self.has_disk(index)) {
-            let losses = Losses { was_killed: !has_stopped, ..Losses::of(&self.node(index), self.now()) };
+            let had_disk = self.has_disk(index);
+            let losses = Losses { was_killed: !has_stopped, had_disk, ..Losses::of(&self.node(index), self.now()) };
             self.0.timeline.borrow_mut().losses.insert((index, life), losses);
         }
         self.0.network.end(index, state);

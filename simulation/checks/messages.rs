@@ -94,11 +94,10 @@ pub(super) fn unreported_messages<'a>(net: &'a Net, history: &'a History) -> Che
                 Sending::Gossip
                     if history.exempts(
                         Exemption::LeftToNextProcess,
-                        net.has_disk(told.node)
-                            && timeline
-                                .losses
-                                .get(&sender)
-                                .is_some_and(|losses| losses.at < told.at + MAX_WAITING_TIME),
+                        timeline
+                            .losses
+                            .get(&sender)
+                            .is_some_and(|losses| losses.had_disk && losses.at < told.at + MAX_WAITING_TIME),
                     ) => {}
                 Sending::Gossip => *open.entry((sender, "rumor")).or_default() += 1,
                 Sending::Post if !has_ended_with((*to, *life), told, Exemption::ReceiverWasKilled) => {

@@ -105,6 +105,8 @@ pub(crate) struct Losses {
     /// When they were read.
     pub at: Duration,
     pub was_killed: bool,
+    /// Whether the node had a disk when the process ended. A later start can discard it.
+    pub had_disk: bool,
     pub rumors: u64,
     /// The messages in its gaps, which no other count includes.
     pub gaps: u64,
@@ -125,6 +127,7 @@ impl Losses {
         Losses {
             at,
             was_killed: false,
+            had_disk: false,
             rumors: count("rumor"),
             gaps,
             messages: count("message"),
