@@ -312,8 +312,10 @@ impl Rosters {
             if side == Side::Shared {
                 self.note_returns(&mut draft, order.stamp);
             }
+            let away = if side == Side::Private && !gid.is_all() { self.away(&gid, groups) } else { Group::default() };
             let named = self.name(&draft, side, order, groups);
             self.write(&gid, side, draft.layer, groups);
+            self.bar(&gid, &away);
             if is_put && !groups.has(&gid) && self.rosters[&gid].base().is_some_and(|base| base.put.is_some()) {
                 self.show(&gid, groups)?;
             }
@@ -446,6 +448,15 @@ impl Rosters {
         if self.is_expelled(&node.key()) {
             self.readmit(node, Side::Private, Stamp::default(), groups);
         }
+    }
+
+    /// Notes which of the members that were away are out of a group now, and forgets those that are in it again.
+    fn bar(&mut self, gid: &Gid, away: &Group) {
+        let Some(roster) = self.rosters.get_mut(gid) else { return };
+        let mut barred = std::mem::take(&mut roster.barred);
+        barred.extend(away.iter().map(|(_, member)| member.nid));
+        barred.retain(|nid| !roster.lists(nid, &self.declarations));
+        roster.barred = barred;
     }
 }
 

@@ -52,6 +52,9 @@ impl Rosters {
         self.withdrawn.retain(is_kept);
         self.retired.retain(|nid, _| is_kept(nid));
         self.undeclared.retain(|nid, _| is_kept(nid));
+        for roster in self.rosters.active_mut().filter(|roster| !roster.barred.is_empty()) {
+            roster.barred.retain(|nid| swim.status(nid).is_some());
+        }
         for gid in named {
             if self.rosters.contains_key(&gid) {
                 // the stored roster has the declarers

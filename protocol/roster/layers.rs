@@ -1,6 +1,9 @@
 //! [`Roster`]: the two layers of one group, read together.
 
-use std::{cell::OnceCell, collections::BTreeMap};
+use std::{
+    cell::OnceCell,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use super::{
     declarations::{Declaration, Declarations},
@@ -47,6 +50,8 @@ pub(super) struct Roster {
     pub shown: Option<Stamp>,
     /// Whether a former process has left the roster. The node then copies no other view.
     pub is_stored: bool,
+    /// The nodes that a private edit has removed while they were away. They may think that they are still in the group.
+    pub barred: BTreeSet<Nid>,
     /// The private marks that come from farewells, until members compare this roster.
     pub retirements: BTreeMap<Nid, Retirement>,
     /// Whether this node has dropped its view for lack of members, and makes it again for the next one.
@@ -70,6 +75,7 @@ impl Roster {
             follows: true,
             shown: None,
             is_stored: false,
+            barred: BTreeSet::new(),
             retirements: BTreeMap::new(),
             is_vacated: false,
             tenure: Tenure::NONE,

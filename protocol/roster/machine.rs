@@ -219,15 +219,15 @@ impl Rosters {
         self.hidden.values()
     }
 
-    /// Returns whether a node gets no rumors of a group: a shared edit has removed it, and nothing has brought it back. Other nodes
-    /// outside of the view get them, because views can differ on purpose.
+    /// Returns whether a node gets no rumors of a group: a shared edit has removed it, or any edit while it was away, and nothing has
+    /// brought it back. Other nodes outside of the view get them, because views can differ on purpose.
     pub fn has_removed(&self, gid: &Gid, nid: &Nid) -> bool {
         let Some(roster) = self.rosters.get(gid) else { return false };
         let shared = roster.shared();
         let is_marked =
             shared.marks.get(nid).is_some_and(|mark| mark.seat.is_none()) || shared.last_overruled(nid).is_some();
         let is_removed_by_shared_edit = is_marked && roster.follows && !roster.shares(nid, &self.declarations);
-        if !is_removed_by_shared_edit {
+        if !is_removed_by_shared_edit && !roster.barred.contains(nid) {
             return false;
         }
         if gid.is_all() { roster.expels(nid, &self.declarations) } else { !roster.lists(nid, &self.declarations) }

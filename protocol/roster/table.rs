@@ -92,6 +92,7 @@ impl RosterTable {
             roster.deleted_at().is_some_and(|time| time < horizon)
                 && roster.private.is_empty()
                 && roster.retirements.is_empty()
+                && roster.barred.is_empty()
         };
         for (_, roster) in self.active.extract_if(.., is_dormant) {
             self.archive.get_or_insert_default().insert(roster);
@@ -101,6 +102,10 @@ impl RosterTable {
     /// Iterates over the rosters that are not archived, in the order of their names. Only these seat a node or have private edits.
     pub(super) fn active(&self) -> impl Iterator<Item = &Roster> + Clone {
         self.active.values().map(Box::as_ref)
+    }
+
+    pub(super) fn active_mut(&mut self) -> impl Iterator<Item = &mut Roster> {
+        self.active.values_mut().map(Box::as_mut)
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Roster> {

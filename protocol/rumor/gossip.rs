@@ -345,6 +345,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                     self.compared_late(turn, from, answer);
                 }
             }
+            Input::Refusal { token, from } => {
+                if self.is_current_comparison(token) {
+                    self.comparison_refused(turn, from);
+                }
+            }
             Input::Failure { token } => {
                 if let Some(sent) = self.finish_request(token, turn.now, turn.out) {
                     self.failed(turn, token, sent);

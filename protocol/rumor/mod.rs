@@ -292,6 +292,13 @@ pub enum Input<P, M> {
         /// The token of the request.
         token: Token,
     },
+    /// A peer has refused a comparison, because it does not count this node as a member.
+    Refusal {
+        /// The token of the comparison.
+        token: Token,
+        /// The peer.
+        from: P,
+    },
     /// A timer expired.
     Timer(Timer),
 }

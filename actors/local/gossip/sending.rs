@@ -228,6 +228,7 @@ impl Gossip {
             };
             let input = match answer {
                 Some(answer) => Input::Answer { token, from: to, answer },
+                None if lacks_group && method == Method::Compare => Input::Refusal { token, from: to },
                 None => Input::Failure { token },
             };
             group.input(entry, state, input, out);

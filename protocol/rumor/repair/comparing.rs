@@ -218,13 +218,25 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if !self.schedule.is_worth_an_offer() {
             return;
         }
+        let peers = choose(turn.view, self.me, DRAWN_PEERS, None, turn.chance);
+        if let Some(peer) = peers.into_iter().find(|peer| !turn.view.is_reference(*peer)) {
+            self.offer_own(turn, peer);
+        }
+    }
+
+    /// A member does the same for a peer that takes it for removed, because that peer never compares with it.
+    pub(crate) fn comparison_refused(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
+        self.comparison_failed(turn);
+        if self.is_in_group() {
+            self.offer_own(turn, peer);
+        }
+    }
+
+    fn offer_own(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
         let own = self.store.youngest().filter(|id| id.origin() == Some(self.me));
         let mut ids = Vec::from_iter(own.take(self.config.batch.max(1)).cloned());
         ids.sort();
-        let peers = choose(turn.view, self.me, DRAWN_PEERS, None, turn.chance);
-        if let Some(peer) = peers.into_iter().find(|peer| !turn.view.is_reference(*peer))
-            && !ids.is_empty()
-        {
+        if !ids.is_empty() {
             self.send(turn, peer, RequestKind::Offer { ids: ids.into(), replacements: 0 });
         }
     }
