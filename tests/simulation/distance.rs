@@ -1,6 +1,7 @@
 //! Members that are far away, paused or on slow lines: streams keep their rate, and what is late is not lost.
 
 use std::{
+    cell::Cell,
     ops::Range,
     sync::{Arc, Mutex},
     time::Duration,
@@ -493,22 +494,32 @@ fn a_large_rumor_on_slow_lines_reaches_each_member_once() {
 #[test]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn members_report_the_gap_of_an_origin_that_has_ended_and_wait_for_a_silent_one() {
-    // with this seed, the small rumor reaches every member first
-    let simulation = Simulation::realistic(1).latency(Latency::Constant(40)).bandwidth(125_000);
-    with_sinks(simulation, 4, async |net, sinks| {
-        let group = net.node(0).with_deadline(Duration::from_millis(100)).group(GROUP);
-        drop(group.gossip().send(("x".repeat(sized(1_000_000, 2_000_000)),), &Remote::new("sink", "note")).await);
-        drop(group.gossip().send((small(0),), &Remote::new("sink", "note")).await);
-        net.advance(3 * SECOND).await;
-        assert!(metrics(&net.node(1)).await.gossip.received > 0, "the small rumor has overtaken the large one");
-        net.partition([[0]]);
-        net.advance(30 * SECOND).await;
-        assert!(sinks[1..].iter().all(|sink| sink.count() == 0), "a verdict from silence is no knowledge");
-        net.crash(0);
-        net.heal();
-        assert!(net.until(30 * SECOND, |_| sinks[1..].iter().all(|sink| sink.has_all(1))).await);
-        assert_eq!(failures(&net.node(1), "rumor", "gap").await, 1);
-    });
+    // the situation arises only if the small rumor reaches every member before the large one
+    let has_arisen = Cell::new(false);
+    for seed in (1..=20).take_while(|_| !has_arisen.get()) {
+        let simulation = Simulation::realistic(seed).latency(Latency::Constant(40)).bandwidth(125_000);
+        with_sinks(simulation, 4, async |net, sinks| {
+            let group = net.node(0).with_deadline(Duration::from_millis(100)).group(GROUP);
+            let large = "x".repeat(sized(1_000_000, 2_000_000));
+            drop(group.gossip().send((large,), &Remote::new("sink", "note")).await);
+            drop(group.gossip().send((small(0),), &Remote::new("sink", "note")).await);
+            net.advance(3 * SECOND).await;
+            for member in 1..4 {
+                if metrics(&net.node(member)).await.gossip.received == 0 {
+                    return;
+                }
+            }
+            has_arisen.set(true);
+            net.partition([[0]]);
+            net.advance(30 * SECOND).await;
+            assert!(sinks[1..].iter().all(|sink| sink.count() == 0), "a verdict from silence is no knowledge");
+            net.crash(0);
+            net.heal();
+            assert!(net.until(30 * SECOND, |_| sinks[1..].iter().all(|sink| sink.has_all(1))).await);
+            assert_eq!(failures(&net.node(1), "rumor", "gap").await, 1);
+        });
+    }
+    assert!(has_arisen.get(), "the small rumor has never overtaken the large one");
 }
 
 #[test]

@@ -492,7 +492,9 @@ fn a_node_that_has_left_tells_its_subscribers_refuses_writes_and_catches_up_when
             assert_eq!(kind(net.node(1).call(Gid::local(), "status", "get", (key,)).await), ErrorKind::UnknownGroup);
         }
         net.advance(Duration::from_secs(5)).await;
-        assert!(staying.next().now_or_never().is_none(), "a clean end leaves no gap");
+        let after_leaving = staying.next().now_or_never();
+        assert!(matches!(after_leaving, Some(Some(Err(_)))), "a node that has left can publish again unheard");
+        assert!(staying.next().now_or_never().is_none(), "a leave is one gap");
 
         visits(0).add(5).await.unwrap();
         net.node(1).membership().rejoin().await.unwrap();

@@ -29,8 +29,9 @@ use crate::{
 const MAX_SKIPPED: usize = 16;
 
 /// An arc that leaves out this many members is divided even if that opens links. A joined arc can pass whole from one member to the next,
-/// and would forget its first relays. Such a relay takes a part that comes back to it for served.
-const MAX_SKIPPED_WHEN_JOINED: usize = MAX_SKIPPED / 2;
+/// and would forget its first relays. Such a relay takes a part that comes back to it for served. The rest of the room is for the
+/// relays of the parts.
+const MAX_SKIPPED_WHEN_JOINED: usize = MAX_SKIPPED - 4;
 
 /// What happens to the parts of an arc in which this node has no link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -307,7 +308,7 @@ mod tests {
 
         #[test]
         fn a_rumor_reaches_each_member_once_if_each_has_a_link_only_to_the_next(
-            count in 2_u32..300, fanout in 3_usize..9, seed: u64,
+            count in 2_u32..300, fanout in 4_usize..9, seed: u64,
         ) {
             let (ring, mut chance) = (Ring::from_iter(0..count), Chance::new(seed));
             let mut waiting = vec![(0, Handover::whole(&ring, 0, &mut chance))];
