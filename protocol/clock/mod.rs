@@ -197,7 +197,8 @@ impl HybridClock {
         self.raise(now, reading.stamp);
     }
 
-    /// Takes the reading in the answer to a request that was sent at the uptime `asked`. `peer` is a hash of the peer's id.
+    /// Takes the reading in the answer to a request that was sent at the uptime `asked`. `peer` is a hash of the peer's id. The first
+    /// answer ends the time before the node's birth.
     pub fn hear_answer(&mut self, now: LocalTime, peer: u64, asked: Duration, reading: ClockReading) {
         // The peer has read its clock at some moment of the round trip. Of all such moments, the one counts at which both clocks differ
         // least, so that no delay makes equal clocks differ.
@@ -211,10 +212,10 @@ impl HybridClock {
         }
         self.witnesses.reserve_exact(1);
         self.witnesses.push(Witness { peer, start });
+        self.be_born(now);
     }
 
-    /// Stamps the birth of the process, unless it has one. A node does so at the first answer of a node that it joins through, when it
-    /// has nobody to ask, or when it has waited long enough. Any other peer may be a newcomer that knows as little of the time.
+    /// Stamps the birth of the process, unless it has one. A node does so when it has nobody to ask, or has waited long enough.
     pub fn be_born(&mut self, now: LocalTime) {
         if self.birth.is_none() {
             self.latest = self.read(now);
@@ -224,7 +225,7 @@ impl HybridClock {
         }
     }
 
-    /// Returns the birth of the node, or `None` while it waits for the first answer of a seed.
+    /// Returns the birth of the node, or `None` while it waits for the first answer of a peer.
     pub const fn birth(&self) -> Option<Birth> {
         self.birth
     }

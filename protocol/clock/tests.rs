@@ -18,7 +18,6 @@ fn joined(start: u64, peers: &[u64]) -> HybridClock {
     let mut clock = HybridClock::default();
     for (peer, time) in (1..).zip(peers) {
         clock.hear_answer(after(start, 0), peer, Duration::ZERO, shown(*time));
-        clock.be_born(after(start, 0));
     }
     clock
 }
@@ -29,21 +28,10 @@ fn a_newcomer_with_a_wrong_clock_is_born_at_the_time_of_its_seed() {
         let mut clock = HybridClock::default();
         assert_eq!(clock.reading(after(start, 0)).stamp, HybridTime::ZERO);
         clock.hear_answer(after(start, 0), 1, Duration::ZERO, shown(START));
-        clock.be_born(after(start, 0));
         assert_eq!(clock.birth().unwrap().of_state, HybridTime(START));
         clock.hear_answer(after(start, 0), 2, Duration::ZERO, shown(START));
         assert_eq!(clock.read(after(start, 9)), HybridTime(START + 9 * SECOND));
     }
-}
-
-#[test]
-fn a_slow_newcomer_that_answers_before_the_seed_does_not_move_the_birth() {
-    let mut clock = HybridClock::default();
-    clock.hear_answer(after(START, 0), 1, Duration::ZERO, shown(START - DAY));
-    assert_eq!(clock.birth(), None);
-    clock.hear_answer(after(START, 1), 2, Duration::ZERO, shown(START + SECOND));
-    clock.be_born(after(START, 1));
-    assert_eq!(clock.birth().unwrap().of_state, HybridTime(START + SECOND));
 }
 
 #[test]

@@ -85,7 +85,6 @@ pub(super) async fn join_through_member(
         if from.is_same_node(&state.me) {
             return Err(CallError::new(ErrorKind::Unreachable, format!("{seed} is this node itself")));
         }
-        state.hybrid_clock.be_born();
         // a newcomer has no calls that could fail
         if !from.is_same_node(seed) && (matches!(through, Through::SeedAgain) || state.has_company()) {
             reach_unless_listed(state, from).await?;
