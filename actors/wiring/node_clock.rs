@@ -79,7 +79,7 @@ impl NodeClock {
         self.hybrid.borrow_mut().be_born(self.local());
     }
 
-    /// Returns the birth of the node, or `None` while it waits for the first answer of a seed.
+    /// Returns the birth of the node, or `None` while it waits for an answer that shows the time.
     pub(crate) fn birth(&self) -> Option<Birth> {
         if self.hybrid.borrow().birth().is_none() && self.uptime.read() >= MAX_UNBORN_TIME {
             self.be_born();

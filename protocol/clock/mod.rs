@@ -198,13 +198,14 @@ impl HybridClock {
     }
 
     /// Takes the reading in the answer to a request that was sent at the uptime `asked`. `peer` is a hash of the peer's id. The first
-    /// answer ends the time before the node's birth.
+    /// answer stamps the birth, unless its peer has no birth either and another time. Nothing then says which clock is right.
     pub fn hear_answer(&mut self, now: LocalTime, peer: u64, asked: Duration, reading: ClockReading) {
         // The peer has read its clock at some moment of the round trip. Of all such moments, the one counts at which both clocks differ
         // least, so that no delay makes equal clocks differ.
         let starts: RangeInclusive<u64> = reading.of_day.saturating_sub(whole_micros(now.uptime))
             ..=reading.of_day.saturating_sub(whole_micros(asked.min(now.uptime)));
-        let start = now.of_day.saturating_sub(whole_micros(now.uptime)).clamp(*starts.start(), *starts.end());
+        let own_start = now.of_day.saturating_sub(whole_micros(now.uptime));
+        let start = own_start.clamp(*starts.start(), *starts.end());
         self.hear(now, reading);
         self.witnesses.retain(|witness| witness.peer != peer);
         if self.witnesses.len() == MAX_WITNESSES {
@@ -212,7 +213,9 @@ impl HybridClock {
         }
         self.witnesses.reserve_exact(1);
         self.witnesses.push(Witness { peer, start });
-        self.be_born(now);
+        if reading.stamp > HybridTime::ZERO || start.abs_diff(own_start) < whole_micros(MIN_CORRECTION) {
+            self.be_born(now);
+        }
     }
 
     /// Stamps the birth of the process, unless it has one. A node does so when it has nobody to ask, or has waited long enough.
@@ -225,7 +228,7 @@ impl HybridClock {
         }
     }
 
-    /// Returns the birth of the node, or `None` while it waits for the first answer of a peer.
+    /// Returns the birth of the node, or `None` while it waits for an [answer](Self::hear_answer).
     pub const fn birth(&self) -> Option<Birth> {
         self.birth
     }

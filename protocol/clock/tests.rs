@@ -35,6 +35,16 @@ fn a_newcomer_with_a_wrong_clock_is_born_at_the_time_of_its_seed() {
 }
 
 #[test]
+fn a_slow_newcomer_that_answers_before_the_seed_does_not_stamp_the_birth() {
+    let mut clock = HybridClock::default();
+    let unborn = HybridClock::default().reading(after(START - DAY, 0));
+    clock.hear_answer(after(START, 0), 1, Duration::ZERO, unborn);
+    assert_eq!(clock.birth(), None);
+    clock.hear_answer(after(START, 1), 2, Duration::ZERO, shown(START + SECOND));
+    assert_eq!(clock.birth().unwrap().of_state, HybridTime(START + SECOND));
+}
+
+#[test]
 fn a_delayed_answer_of_an_equal_clock_corrects_nothing() {
     for read_after in [0, 7, 30] {
         let mut clock = HybridClock::default();
