@@ -28,11 +28,6 @@ use crate::{
 /// The most members that an arc leaves out. Further ones get a duplicate.
 const MAX_SKIPPED: usize = 16;
 
-/// An arc that leaves out this many members is divided even if that opens links. A joined arc can pass whole from one member to the next,
-/// and would forget its first relays. Such a relay takes a part that comes back to it for served. The rest of the room is for the
-/// relays of the parts.
-const MAX_SKIPPED_WHEN_JOINED: usize = MAX_SKIPPED - 4;
-
 /// What happens to the parts of an arc in which this node has no link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UnlinkedParts {
@@ -200,6 +195,15 @@ impl Handover {
         zones
     }
 
+    /// Returns whether the arc can leave out one more relay than its `count` members need when they divide it at every level.
+    ///
+    /// A joined arc can pass whole from one member to the next. It must not forget its first relays, because such a relay would take a
+    /// part that comes back to it for served.
+    fn has_room_for_relays(&self, count: usize, fanout: usize) -> bool {
+        let levels = count.ilog(fanout.max(2)) as usize + 1;
+        self.skipped.len() + levels < MAX_SKIPPED
+    }
+
     /// Divides the arc into parts and draws a member of each, without regard to zones.
     fn divide<P: PeerId>(
         &self,
@@ -225,7 +229,7 @@ impl Handover {
             |peer: P| !unfit.contains(&peer) && !self.skipped.contains(&ring.position_of(peer)) && ring.contains(peer);
         let count = places.len() - holes.len();
         let wanted = fanout.min(count);
-        let joins = unlinked == UnlinkedParts::Joined && count > fanout && self.skipped.len() < MAX_SKIPPED_WHEN_JOINED;
+        let joins = unlinked == UnlinkedParts::Joined && count > fanout && self.has_room_for_relays(count, fanout);
         let mut parts: Vec<(ArcPart<P>, bool)> = Vec::with_capacity(wanted);
         for number in 0..wanted {
             let start = number * count / wanted;
@@ -308,9 +312,10 @@ mod tests {
 
         #[test]
         fn a_rumor_reaches_each_member_once_if_each_has_a_link_only_to_the_next(
-            count in 2_u32..300, fanout in 4_usize..9, seed: u64,
+            count in 2_u32..2_000, fanout in 2_usize..9, seed: u64,
         ) {
-            let (ring, mut chance) = (Ring::from_iter(0..count), Chance::new(seed));
+            let ring = Ring::from_iter(0..count);
+            let mut chance = Chance::new(seed);
             let mut waiting = vec![(0, Handover::whole(&ring, 0, &mut chance))];
             let mut reached = BTreeSet::from([0]);
             while let Some((me, mut arc)) = waiting.pop() {
