@@ -114,7 +114,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let mut has_news = false;
         for head in heads {
             self.close_if_forged(&head.stream.rumor(head.position.sequence));
-            if self.is_in_group() && view.believes(head.position.stamp) {
+            if self.is_in_group() && !self.stay.awaits_stamp() && view.believes(head.position.stamp) {
                 has_news |= self.order.note_head(&mut self.ledger, head);
             }
         }

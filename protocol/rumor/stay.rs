@@ -14,7 +14,7 @@
 //! roster, and at the latest with the first rumors that it pulls. Only an earlier return after the same removal changes a stamp.
 //!
 //! A process that is still starting has yet to hear of those edits. If its stay is older than it, the stay is *unsettled* until then: the
-//! node takes no rumor, gives up none, and follows no interruption.
+//! node takes no rumor or head, gives up none, and follows no interruption.
 
 use crate::{
     clock::{Birth, HybridTime},

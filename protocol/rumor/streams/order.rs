@@ -34,6 +34,16 @@ pub(in crate::rumor) enum StayEnd {
     Return(HybridTime),
 }
 
+impl StayEnd {
+    /// Returns whether the stay that ends is the last one that can be owed a rumor.
+    fn is_last_for(self, stamp: HybridTime, is_replayed: bool) -> bool {
+        match self {
+            StayEnd::Removal(removed) => removed.is_none_or(|removed| stamp < removed),
+            StayEnd::Return(next) => stamp < next && !is_replayed,
+        }
+    }
+}
+
 /// What the cursor does with the next rumor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::rumor) enum Verdict {
@@ -247,7 +257,8 @@ impl<P: PeerId, M: Content> Order<P, M> {
         }
     }
 
-    /// Passes the rumors of a stay that still wait, because it ends. The holes between them are lost.
+    /// Passes the rumors of a stay that still wait, because it ends. The holes between and after them are lost. Among these
+    /// are the rumors that waited in a former process.
     ///
     /// Later rumors stay unpassed with the holes before them, which the next stay may be owed. They wait for that stay if it begins now, as
     /// do those with replay. Otherwise the node forgets them.
@@ -257,11 +268,10 @@ impl<P: PeerId, M: Content> Order<P, M> {
         for (stream, mut backlog) in std::mem::take(&mut self.behind) {
             while let Some(first) = backlog.waiting.first_entry() {
                 let early = first.get();
-                let is_of_stay = match end {
-                    StayEnd::Removal(removed) => removed.is_none_or(|removed| early.position.stamp < removed),
-                    StayEnd::Return(next) if early.position.stamp >= next || early.replay || claim.replays_all => break,
-                    StayEnd::Return(_) => true,
-                };
+                let is_of_stay = end.is_last_for(early.position.stamp, early.replay || claim.replays_all);
+                if !is_of_stay && matches!(end, StayEnd::Return(_)) {
+                    break;
+                }
                 let early = first.remove();
                 self.count -= 1;
                 self.bytes -= early.bytes;
@@ -272,6 +282,10 @@ impl<P: PeerId, M: Content> Order<P, M> {
             }
             if !backlog.waiting.is_empty() {
                 self.behind.insert(stream, backlog);
+            } else if let Some(&StreamRecord { head, cursor, .. }) = ledger.streams.get(&stream).map(Box::as_ref)
+                && end.is_last_for(head.stamp, head.replayed > cursor.stamp || claim.replays_all)
+            {
+                self.pass_hole(ledger, claim, stream, head);
             }
         }
     }

@@ -6,7 +6,7 @@ use super::{order::STREAM, *};
 use crate::{
     lifecycle::Phase,
     rumor::streams::{SeenChange, StoredGossip},
-    tenure::Tenure,
+    tenure::{Interruption, Tenure},
 };
 
 /// Returns a process that continues with what is stored.
@@ -34,7 +34,8 @@ pub(super) fn store(node: &mut GossipNode, stored: &mut StoredGossip<u32>) {
 
 #[test]
 fn what_had_begun_is_a_gap_and_what_still_waited_runs() {
-    let (mut driver, mut stored) = (Driver::of(1), StoredGossip::default());
+    let mut driver = Driver::of(1);
+    let mut stored = StoredGossip::default();
     let mut former = process(0, &stored);
     assert_eq!(driver.push_all(&mut former, &[1, 2, 3, 4]).len(), 4);
     let ledger = former.ledger_mut();
@@ -56,7 +57,8 @@ fn what_had_begun_is_a_gap_and_what_still_waited_runs() {
 
 #[test]
 fn what_still_waited_after_the_end_of_its_stay_is_a_gap() {
-    let (mut driver, mut stored) = (Driver::of(1), StoredGossip::default());
+    let mut driver = Driver::of(1);
+    let mut stored = StoredGossip::default();
     let mut former = process(0, &stored);
     driver.push_all(&mut former, &[1, 2, 3]);
     assert!(former.follow(Tenure::NONE, None, Phase::Ready));
@@ -71,8 +73,27 @@ fn what_still_waited_after_the_end_of_its_stay_is_a_gap() {
 }
 
 #[test]
+fn what_still_waited_is_a_gap_if_the_node_was_removed_while_it_was_down() {
+    let mut driver = Driver::of(1);
+    let mut stored = StoredGossip::default();
+    let mut former = process(0, &stored);
+    driver.push_all(&mut former, &[1, 2, 3]);
+    store(&mut former, &mut stored);
+    let removed = stored.end();
+
+    let mut outside = process(0, &stored);
+    assert!(outside.follow(Tenure::Removed { edit: Some(removed) }, None, Phase::Ready));
+    assert_eq!(deliveries(&driver.deliver(&mut outside, Vec::new())), ["gap of 3"]);
+
+    let mut back = process(0, &stored);
+    assert!(back.note_interruption(Interruption { removed, returned: Some(removed.next()) }));
+    assert_eq!(deliveries(&driver.deliver(&mut back, Vec::new())), ["gap of 3"]);
+}
+
+#[test]
 fn a_rumor_that_still_waited_is_a_gap_if_nobody_has_it() {
-    let (mut driver, mut stored) = (Driver::of(1), StoredGossip::default());
+    let mut driver = Driver::of(1);
+    let mut stored = StoredGossip::default();
     let mut former = process(0, &stored);
     driver.push_all(&mut former, &[1, 2]);
     store(&mut former, &mut stored);
@@ -86,7 +107,8 @@ fn a_rumor_that_still_waited_is_a_gap_if_nobody_has_it() {
 #[test]
 fn the_sequences_that_a_file_without_streams_names_do_not_run_again() {
     let inherited = BTreeMap::from([(STREAM, vec![0..=2, 4..=4])]);
-    let (mut driver, mut stored) = (Driver::of(1), StoredGossip { inherited, ..StoredGossip::default() });
+    let mut driver = Driver::of(1);
+    let mut stored = StoredGossip { inherited, ..StoredGossip::default() };
     let mut runs = |node: &mut GossipNode| {
         let pushes = (1..=5).map(|sequence| Rumor { previous: None, ..rumor(STREAM.rumor(sequence), 1) });
         Vec::from_iter(pushes.flat_map(|pushed| deliveries(&driver.ask(node, 7, Request::Push(pushed)).1)))
