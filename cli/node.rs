@@ -292,6 +292,7 @@ pub(super) fn configuration(mut args: NodeArgs) -> Result<Config, StartError> {
     }
     set(&mut config.settings.drain_delay, args.drain_delay);
     set(&mut config.settings.drain_timeout, args.drain_timeout);
+    set(&mut config.settings.longest_drain, args.drain_timeout);
     if let Some(name) = &args.cluster {
         config.cluster(name)?;
     }

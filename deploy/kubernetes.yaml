@@ -49,8 +49,8 @@ spec:
     metadata:
       labels: {app: chinwag}
     spec:
-      # SIGTERM drains the node, which takes 10 s at the most after the delay.
-      terminationGracePeriodSeconds: 25
+      # SIGTERM drains the node, which takes 10 s at the most after the delay, or five minutes while the keys of a program move.
+      terminationGracePeriodSeconds: 325
       automountServiceAccountToken: false
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone

@@ -16,6 +16,8 @@
 //! The credit is what the receiver has passed on in the last seconds, as far as it has room. It thus grows while the receiver keeps up,
 //! and lapses if it is not used. It reserves nothing: a receiver that has become full refuses a batch, and the sender goes back.
 //! A sender without credit has one batch under way.
+//!
+//! A receiver can *close* its end. It then drops the batches that it has not passed on, and the sender knows that they are undelivered.
 
 #[cfg(test)]
 mod tests;
@@ -48,6 +50,8 @@ pub struct WindowUpdate {
     pub next: u64,
     /// A further batch may leave while fewer bytes than these are under way.
     pub credit: usize,
+    /// Whether the receiver passes nothing further on.
+    pub is_closed: bool,
 }
 
 impl WindowUpdate {
@@ -123,6 +127,7 @@ pub struct SendWindow<B> {
     granted_at: Duration,
     /// Whether a request has failed, so that nothing leaves until the others have ended.
     is_halted: bool,
+    is_closed: bool,
 }
 
 impl<B> Default for SendWindow<B> {
@@ -137,6 +142,7 @@ impl<B> Default for SendWindow<B> {
             credit: 0,
             granted_at: Duration::ZERO,
             is_halted: false,
+            is_closed: false,
         }
     }
 }
@@ -172,6 +178,11 @@ impl<B> SendWindow<B> {
         self.batches.is_empty()
     }
 
+    /// Returns whether the receiver has closed its end. Nothing further leaves.
+    pub const fn is_closed(&self) -> bool {
+        self.is_closed
+    }
+
     /// Returns whether a batch waits to be sent again.
     pub fn has_unsent(&self) -> bool {
         self.sent < self.batches.len()
@@ -200,7 +211,7 @@ impl<B> SendWindow<B> {
         };
         let has_lapsed = now.saturating_sub(self.granted_at) > 2 * PERIOD;
         let credit = if has_lapsed { self.credit.min(FIRST_CREDIT) } else { self.credit };
-        !self.is_halted && (self.sent == 0 || self.sent_bytes < credit && self.sent < most)
+        !self.is_halted && !self.is_closed && (self.sent == 0 || self.sent_bytes < credit && self.sent < most)
     }
 
     /// Returns the next batch to send, if one may leave. `fill` makes a new one, and returns it with its count of numbers and its bytes.
@@ -230,14 +241,16 @@ impl<B> SendWindow<B> {
 
     /// Returns an empty request that asks for an update, if batches wait for one and no request is under way that would bring it.
     pub fn ask(&mut self) -> Option<Ticket> {
-        (self.requests == 0 && self.has_taken()).then(|| {
+        (self.requests == 0 && self.has_taken() && !self.is_closed).then(|| {
             self.requests = 1;
             Ticket { first: self.taken, end: self.taken }
         })
     }
 
     /// Notes that the receiver has taken the batch of a request, and returns the batches that are acknowledged now.
-    pub fn answered(&mut self, now: Duration, ticket: Ticket, WindowUpdate { next, credit }: WindowUpdate) -> Vec<B> {
+    pub fn answered(&mut self, now: Duration, ticket: Ticket, update: WindowUpdate) -> Vec<B> {
+        let WindowUpdate { next, credit, is_closed } = update;
+        self.is_closed |= is_closed;
         self.taken = self.taken.max(ticket.end);
         self.credit = credit.min(MAX_CREDIT);
         self.granted_at = now;
@@ -286,6 +299,7 @@ impl<B> SendWindow<B> {
     /// Ends the stream, and returns the batches that have no acknowledgement, in order.
     pub fn into_batches(self) -> impl Iterator<Item = (B, Fate)> {
         self.batches.into_iter().map(move |Unacknowledged { batch, numbers, attempts, .. }| match attempts {
+            _ if self.is_closed => (batch, Fate::Undelivered),
             _ if numbers.end <= self.taken => (batch, Fate::Taken),
             0 => (batch, Fate::Undelivered),
             _ => (batch, Fate::Unknown),
@@ -301,6 +315,7 @@ pub struct ReceiveWindow {
     /// The period in which a batch was last passed on, and the bytes of that period and of the one before it.
     period: u32,
     bytes: [u32; 2],
+    is_closed: bool,
 }
 
 impl ReceiveWindow {
@@ -314,6 +329,21 @@ impl ReceiveWindow {
         self.passed
     }
 
+    /// Returns whether this end is closed.
+    pub const fn is_closed(&self) -> bool {
+        self.is_closed
+    }
+
+    /// Returns whether a batch is taken, and has yet to be passed on.
+    pub const fn has_waiting(&self) -> bool {
+        self.passed < self.taken && !self.is_closed
+    }
+
+    /// Gives the batches that are not passed on back to the sender, and so all later ones.
+    pub const fn close(&mut self) {
+        self.is_closed = true;
+    }
+
     /// Notes that the numbers before `end` are taken.
     pub fn take(&mut self, end: u64) {
         self.taken = self.taken.max(end);
@@ -321,6 +351,7 @@ impl ReceiveWindow {
 
     /// Notes that a batch of `bytes` bytes has been passed on, which has the numbers before `end`.
     pub fn pass(&mut self, now: Duration, end: u64, bytes: usize) {
+        debug_assert!(!self.is_closed, "the sender takes the batch for undelivered");
         let [present, last] = self.recent_bytes(now);
         self.bytes = [present.saturating_add(bytes.try_into().unwrap_or(u32::MAX)), last];
         self.period = period_of(now);
@@ -338,7 +369,8 @@ impl ReceiveWindow {
     /// Returns what an answer says, given the `room` that the receiver has for this stream.
     pub fn update(&self, now: Duration, room: usize) -> WindowUpdate {
         let recent: usize = self.recent_bytes(now).into_iter().map(|bytes| MAX_CREDIT.min(bytes as usize)).sum();
-        WindowUpdate { next: self.passed, credit: (FIRST_CREDIT + recent).min(MAX_CREDIT).min(room) }
+        let credit = (FIRST_CREDIT + recent).min(MAX_CREDIT).min(room);
+        WindowUpdate { next: self.passed, credit, is_closed: self.is_closed }
     }
 }
 

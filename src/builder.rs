@@ -429,13 +429,14 @@ impl Builder {
     }
 
     /// Lets a [drain](Node::drain) take up to this long after its delay, for handlers and sessions that need more than the default of 8.5 s.
-    /// They get all but the last 1.5 s. Later [`settings`](Builder::settings) replace it.
+    /// They get all but the last 1.5 s. It is a hard limit, also while keys move. Later [`settings`](Builder::settings) replace it.
     ///
     /// ```
     /// let builder = chinwag::Node::builder().drain_timeout(std::time::Duration::from_secs(25));
     /// ```
     pub fn drain_timeout(mut self, time: std::time::Duration) -> Builder {
         self.config.settings.drain_timeout = time;
+        self.config.settings.longest_drain = time;
         self
     }
 

@@ -38,7 +38,7 @@ pub(crate) struct Offered {
     pub name: Text,
     pub inlet: Inlet,
     bindings: Binding,
-    /// What all addresses of an actor without a name have in common.
+    /// What all addresses of the actor have in common, if the node knows that.
     pub identity: Option<u64>,
     /// Whether a program beside the node runs the messages.
     pub is_program: bool,
@@ -46,7 +46,7 @@ pub(crate) struct Offered {
     /// Whether the actor has stopped before it was withdrawn.
     pub has_stopped: AtomicBool,
     restarts: AtomicUsize,
-    /// Notified when the actor is restarted or withdrawn, and when it has been removed.
+    /// Notified when the actor is restarted, closed or withdrawn, and when it has been removed.
     changes: Notify,
     under_way: AtomicUsize,
     /// How many callers have given up since the actor last answered.
@@ -54,21 +54,15 @@ pub(crate) struct Offered {
     /// The batches of one-way messages that the inbox has for an actor of one group, such as a singleton.
     pub in_inbox: OnceLock<Work>,
     /// Set for the instance of a key.
-    pub door: Option<Box<Door>>,
+    pub gate: Option<Box<Gate>>,
 }
 
-/// Lets an actor refuse all further messages, while those that the node has taken still reach its mailbox. Only the node's thread uses it.
+/// Lets an actor refuse all further messages, while those that it has admitted still reach its mailbox. Only the node's thread uses it.
 #[derive(Default)]
-pub(crate) struct Door {
+pub(crate) struct Gate {
     is_closed: AtomicBool,
     /// The messages that have passed it, and are in no queue of `delivery/` yet.
-    pub admitted: Work,
-}
-
-impl Door {
-    pub(crate) fn close(&self) {
-        self.is_closed.store(true, Ordering::Relaxed);
-    }
+    admitted: Work,
 }
 
 /// An address of the actor, and the methods that send to it. The node's thread can add further ones while others read them.
@@ -154,7 +148,7 @@ impl Offered {
             under_way: AtomicUsize::new(0),
             abandoned: AtomicUsize::new(0),
             in_inbox: OnceLock::new(),
-            door: None,
+            gate: None,
         }
     }
 
@@ -209,9 +203,9 @@ impl Offered {
         self.bindings.address.is_connected()
     }
 
-    /// Whether its [`Door`] is closed.
+    /// Whether its [`Gate`] is closed.
     pub(crate) fn is_closed(&self) -> bool {
-        self.door.as_ref().is_some_and(|door| door.is_closed.load(Ordering::Relaxed))
+        self.gate.as_ref().is_some_and(|gate| gate.is_closed.load(Ordering::Relaxed))
     }
 
     /// Whether the node takes further messages for the actor.
@@ -219,9 +213,17 @@ impl Offered {
         !self.is_closed() && self.is_connected()
     }
 
-    /// Lets messages pass its door, if it has an open one.
+    /// Closes its gate, and waits until the messages that have passed are in a queue of `delivery/`.
+    pub(crate) async fn close_gate(&self) {
+        let Some(gate) = &self.gate else { return };
+        gate.is_closed.store(true, Ordering::Relaxed);
+        self.changes.notify_waiters();
+        gate.admitted.until_idle().await;
+    }
+
+    /// Lets messages pass its gate, if it has an open one.
     pub(crate) fn admit(&self) -> Option<WorkToken> {
-        self.door.as_ref().filter(|_| !self.is_closed()).map(|door| door.admitted.begin())
+        self.gate.as_ref().filter(|_| !self.is_closed()).map(|gate| gate.admitted.begin())
     }
 
     /// Lets an actor that the node has created answer the messages in its mailbox, and then stops it.
@@ -244,7 +246,7 @@ impl Offered {
         self.until(|| self.is_withdrawn()).await;
     }
 
-    /// Waits until something holds that changes when the actor is restarted, withdrawn or removed.
+    /// Waits until something holds that changes when the actor is restarted, closed, withdrawn or removed.
     pub(crate) async fn until(&self, holds: impl Fn() -> bool) {
         let changed = async {
             loop {

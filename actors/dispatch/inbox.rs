@@ -5,6 +5,7 @@
 //!            -> waits until the node has its service     a rumor only, for 30 s, or while it is retained if the node has offered that
 //!            -> waits until its origin has room          a one-way message only; a rumor is not accepted without
 //!            -> waits for its turn                       unless it is a one-way message for an unnamed actor
+//!            -> goes back to its sender                  a message for a key only, whose instance has stopped or moves meanwhile
 //!            -> is stored as begun                       a rumor only, on a node with a folder for its state
 //!            -> waits until its service has room         the same; see `persistence/backlog.rs`
 //!            -> goes through the pipeline                again for 60 s if its service is full, and while its actor or program is gone
@@ -37,7 +38,7 @@ use chinwag_protocol::{
     PeerId as _,
     call::{Call, CallError, Client, ErrorKind, Reply},
     identity::{Gid, Nid},
-    link::posts::{Causes, Letter},
+    link::posts::{Causes, Letter, MOST_LETTERS},
     release_if_empty,
     value::{Text, memory_bytes},
 };
@@ -49,7 +50,10 @@ use super::{
     rights::{check_rights, may_ship_code},
 };
 use crate::{
-    cluster::providers::{is_offered, is_unnamed, name_in},
+    cluster::{
+        offered::Offered,
+        providers::{is_offered, is_unnamed, name_in},
+    },
     delivery::{Pace, Unattended, charge_of},
     limits::{
         budgets::Budgets,
@@ -81,6 +85,9 @@ const MAX_BATCH_TIME: Duration = Duration::from_millis(100);
 
 /// How many one-way messages of one sender an unnamed actor gets until it has answered some. A guess: about as many as a named one.
 const MAX_WITH_UNNAMED: usize = 4_096;
+
+/// The same for the instance of a key, which has to work them off before it moves. One batch keeps it busy until the next is there.
+const MAX_WITH_KEY: usize = MOST_LETTERS;
 
 /// The messages that a node has accepted.
 pub(crate) struct Inbox {
@@ -156,6 +163,14 @@ pub(crate) struct Accepted {
     work: Cell<Option<WorkToken>>,
     /// A singleton waits for this before it hands over.
     work_of_actor: Option<WorkToken>,
+    /// Set for the letters of a key.
+    pub return_path: Option<Box<ReturnPath>>,
+}
+
+/// The way back for letters whose instance closes before their turn. Their sender still has them, and passes them to the next instance.
+pub(crate) struct ReturnPath {
+    pub instance: Arc<Offered>,
+    pub tell_sender: Box<dyn Fn()>,
 }
 
 /// Where a rumor comes from.
@@ -200,6 +215,7 @@ impl Accepted {
             is_set_aside: Default::default(),
             work: Default::default(),
             work_of_actor: None,
+            return_path: None,
         }
     }
 
@@ -253,6 +269,8 @@ struct InboxItem {
     wait: Option<ServiceWait>,
     /// Called once, with whichever comes first: the method is missing, a call has its result, or letters are with their actor.
     outcome: Option<Box<dyn FnOnce(Reply)>>,
+    /// Held for the letters of a key from their turn until that outcome.
+    admission: Option<WorkToken>,
 }
 
 impl InboxItem {
@@ -271,6 +289,7 @@ impl InboxItem {
         if let Some(outcome) = self.outcome.take() {
             outcome(reply);
         }
+        self.admission = None;
     }
 }
 
@@ -366,13 +385,21 @@ impl Inbox {
         message.room.replace(self.pipeline.state.budgets.add_to_inbox(message.origin, rumors, message.bytes));
         let line = message.line();
         let permits = Vec::new();
-        let mut queued =
-            InboxItem { message: Rc::new(message), permits, receipt, wait: None, outcome: Some(Box::new(outcome)) };
+        let mut queued = InboxItem {
+            message: Rc::new(message),
+            permits,
+            receipt,
+            wait: None,
+            outcome: Some(Box::new(outcome)),
+            admission: None,
+        };
         let count = queued.message.count().saturating_sub(queued.first_not_begun());
         if count > 0 {
             *self.unfinished.borrow_mut().entry(queued.message.origin).or_default() += count;
         }
-        if let Some(why) = self.lacks(&queued.message)
+        // an outcome ahead of its turn would acknowledge earlier letters that may yet go back
+        if queued.message.return_path.is_none()
+            && let Some(why) = self.lacks(&queued.message)
             && !self.let_wait(&mut queued, &why)
         {
             return self.give_up(queued, why);
@@ -401,6 +428,14 @@ impl Inbox {
             let origin = first.message.origin;
             let client = client_of(origin, &first.message.call.service);
             self.take_turn(&mut first, client).await;
+            if let Some(ReturnPath { instance, tell_sender }) = first.message.return_path.as_deref() {
+                first.admission = instance.admit();
+                if first.admission.is_none() {
+                    self.end(&first.message, first.message.count(), None);
+                    tell_sender();
+                    continue;
+                }
+            }
             // a rumor that may wait on, for a program or for a service that is down, is stored only for its own attempt
             if first.receipt.is_none() || absence.get().is_some() || self.program_of(&first.message).is_some() {
                 self.hand_over(first, &mut pace, &absence).await;
@@ -433,12 +468,21 @@ impl Inbox {
         }
     }
 
-    /// Waits until a message may go to its service.
+    /// Waits until a message may go to its service, or has to go back.
     async fn take_turn(&self, InboxItem { message, permits, .. }: &mut InboxItem, client: Client) {
         let Budgets { messages, performing, with_unnamed, .. } = &*self.pipeline.state.budgets;
         let origin = message.origin;
         if message.rumor_of.is_none() && is_unnamed(&message.call.service) {
-            with_unnamed.until_room(origin, usize::MAX, |held| held.held_by(origin) < MAX_WITH_UNNAMED).await;
+            let until_fewer =
+                |most| with_unnamed.until_room(origin, usize::MAX, move |held| held.held_by(origin) < most);
+            match &message.return_path {
+                Some(path) => tokio::select! {
+                    biased;
+                    () = until_fewer(MAX_WITH_KEY) => {}
+                    () = path.instance.until(|| path.instance.is_closed()) => {}
+                },
+                None => until_fewer(MAX_WITH_UNNAMED).await,
+            }
             permits.push(with_unnamed.charge(origin, message.count()));
             return;
         }

@@ -125,8 +125,7 @@ impl Pipeline {
             log::debug!(target: "chinwag::routes", request:% = id; "{id}: {}", request.call);
         }
         let state = self.state.clone();
-        let has_passed_door = source == Source::Inbox;
-        self.answer(request, form, has_passed_door, move || {
+        self.answer(request, form, move || {
             if let Some(permit) = permit
                 && source == Source::Server
             {
@@ -238,11 +237,13 @@ impl Pipeline {
         self: Rc<Pipeline>,
         request: Request,
         form: F,
-        has_passed_door: bool,
         answered: impl FnOnce() + 'static,
     ) -> Response<F::Answer> {
         let routed = match self.route(&request.call) {
-            Ok(Routed::Unnamed(offered)) if offered.is_closed() && !has_passed_door => Err(has_stopped(&offered.name)),
+            // the inbox has admitted a one-way message
+            Ok(Routed::Unnamed(offered)) if offered.is_closed() && !request.is_one_way => {
+                Err(has_stopped(&offered.name))
+            }
             routed => routed,
         };
         let awaits_members = self.awaits_members(&request.call);
@@ -373,15 +374,10 @@ impl Pipeline {
     }
 
     /// Runs a typed call that came inside another one, which has been admitted.
-    pub(crate) fn run_admitted(
-        self: Rc<Pipeline>,
-        request: Request,
-        message: Packed,
-        has_passed_door: bool,
-    ) -> Response<Packed> {
+    pub(crate) fn run_admitted(self: Rc<Pipeline>, request: Request, message: Packed) -> Response<Packed> {
         match check_rights_of_packed(&request.call, &message) {
             Err(why) => refuse(why),
-            Ok(()) => self.answer(request, message, has_passed_door, || ()),
+            Ok(()) => self.answer(request, message, || ()),
         }
     }
 

@@ -227,7 +227,7 @@ impl NodeHandle {
     }
 
     /// Begins to drain the node, and returns at once. The node leaves the members that get messages for any member or by key, finishes
-    /// the work that it has, and hands its state over. When all that is acknowledged, or after 8.5 s, it stops as after
+    /// the work that it has, and hands its state over. When all that is acknowledged, or its time is over, it stops as after
     /// [`begin_stop`](NodeHandle::begin_stop). [`not_handed_over`](NodeHandle::not_handed_over) has the result. `status.drain` does the same.
     ///
     /// # Errors

@@ -31,12 +31,12 @@ use tokio::{
 use crate::{
     cluster::providers::is_unnamed,
     dispatch::{
-        inbox::{Accepted, Inbox},
+        inbox::{Accepted, Inbox, ReturnPath},
         rights::check_rights,
     },
     limits::limiter::client_of,
     request::{Request, Response},
-    runtime::work::WorkToken,
+    runtime::errors::has_stopped,
     wiring::state::NodeState,
 };
 
@@ -87,8 +87,6 @@ struct WaitingFollower {
     request: Request,
     message: Packed,
     begun: oneshot::Sender<Response<Packed>>,
-    /// Set once the instance of a key has taken the letters before it. It may take later ones, too, and so must not refuse the call.
-    admission: Option<WorkToken>,
 }
 
 /// Takes a follower back when its caller no longer waits.
@@ -153,13 +151,15 @@ impl Posts {
         }
         let arrived = Arrived { stream, origin, due: self.state.clock.after(patience) };
         let end = post.first.saturating_add(post.letters.len() as u64);
-        match self.window(stream)?.taken() {
+        let window = self.window(stream)?;
+        match window.taken() {
+            _ if window.is_closed() => {}
             taken if post.first > taken => return Err(busy("earlier messages of this sender have not arrived")),
             taken if end > taken => self.take(&arrived, post, context).await?,
             _ => {}
         }
         let window = self.window(stream)?;
-        if is_poll && self.held_posts.borrow().len() >= MAX_HELD && window.passed() < window.taken() {
+        if is_poll && self.held_posts.borrow().len() >= MAX_HELD && window.has_waiting() {
             return Err(busy("the messages of too many streams wait for their actors"));
         }
         // the answer waits until one further letter is with the actor
@@ -204,7 +204,7 @@ impl Posts {
         };
         // the letters are taken even if their stream has just been closed
         let credit = self.update(stream, origin).map_or(0, |update| update.credit);
-        let update = WindowUpdate { next: position.number + 1, credit };
+        let update = WindowUpdate { next: position.number + 1, credit, is_closed: false };
         Ok(write_answer(&PostAnswer { stream, update, verdict }))
     }
 
@@ -223,18 +223,19 @@ impl Posts {
         };
         request.call.service = post.actor;
         request.call.method = method;
-        if self.window(stream)?.passed() >= post.first {
-            let has_passed_door = false;
-            return Ok(self.inbox.pipeline.clone().run_admitted(request, message, has_passed_door));
+        let window = self.window(stream)?;
+        if window.passed() >= post.first {
+            return Ok(self.inbox.pipeline.clone().run_admitted(request, message));
+        }
+        if window.is_closed() {
+            return Err(has_stopped(&request.call.service));
         }
         // the caller learns in time that the call was not run
         let due = self.state.clock.after(request.origin().time_for_a_call());
         let key = FollowerKey { stream, letters_before: post.first, arrival: self.arrivals.get() };
         self.arrivals.set(key.arrival + 1);
         let (begun, beginning) = oneshot::channel();
-        let admission =
-            if self.window(stream)?.taken() >= post.first { self.admit(&request.call.service) } else { None };
-        self.followers.borrow_mut().insert(key, WaitingFollower { request, message, begun, admission });
+        self.followers.borrow_mut().insert(key, WaitingFollower { request, message, begun });
         let withdrawal = Withdrawal { posts: self.clone(), key };
         Ok(Response::Later(Box::pin(async move {
             let response = timeout_at(due, beginning).await.ok().and_then(Result::ok);
@@ -251,14 +252,9 @@ impl Posts {
         let keys = Vec::from_iter(self.followers.borrow().range(FollowerKey::up_to(stream, end)).map(|(key, _)| *key));
         for key in keys {
             let follower = self.followers.borrow_mut().remove(&key);
-            let Some(WaitingFollower { request, message, begun, admission }) = follower else { continue };
-            drop(begun.send(self.inbox.pipeline.clone().run_admitted(request, message, admission.is_some()).polled()));
+            let Some(WaitingFollower { request, message, begun }) = follower else { continue };
+            drop(begun.send(self.inbox.pipeline.clone().run_admitted(request, message).polled()));
         }
-    }
-
-    /// Admits messages to the instance of a key, unless that instance has begun to refuse new ones.
-    fn admit(&self, actor: &str) -> Option<WorkToken> {
-        self.inbox.pipeline.caller.wiring().offers.find(actor)?.admit()
     }
 
     fn window(&self, stream: u32) -> Result<ReceiveWindow, CallError> {
@@ -303,37 +299,54 @@ impl Posts {
         let method = post.letters.first().map(|letter| letter.method.clone()).unwrap_or_default();
         let call = Call::new(Gid::local(), post.actor.clone(), method, Vec::new()).within(context);
         self.inbox.check(&call, &post.letters)?;
+        // a stream that an instance has closed must not lead to another actor
+        if self.window(stream)?.is_closed() {
+            return Err(has_stopped(&call.service));
+        }
         let count = post.letters.len();
         if !self.streams.borrow_mut().take(&mut post) {
             return Err(unknown_stream());
         }
-        let accepted = Accepted::of_post(call, post.letters, post.causes, origin, stream);
+        let mut accepted = Accepted::of_post(call, post.letters, post.causes, origin, stream);
         let bytes = accepted.bytes;
         let posts = Rc::downgrade(self);
         let end = post.first.saturating_add(count as u64);
-        let admission = offered.and_then(|offered| offered.admit());
-        if admission.is_some() {
-            for (_, follower) in self.followers.borrow_mut().range_mut(FollowerKey::up_to(stream, end)) {
-                if follower.admission.is_none() {
-                    follower.admission = self.admit(&post.actor);
+        if let Some(instance) = offered.filter(|offered| offered.gate.is_some()) {
+            let posts = posts.clone();
+            let tell_sender = Box::new(move || {
+                if let Some(posts) = posts.upgrade() {
+                    posts.close(stream);
                 }
-            }
+            });
+            accepted.return_path = Some(Box::new(ReturnPath { instance, tell_sender }));
         }
         // the inbox reports what becomes of each message
         self.inbox.add(accepted, None, move |_| {
             if let Some(posts) = &posts.upgrade() {
                 posts.note_passed(stream, end, bytes);
             }
-            drop(admission);
         });
         Ok(())
     }
 
     fn note_passed(&self, stream: u32, end: u64, bytes: usize) {
-        if let Some(window) = self.streams.borrow_mut().window(stream) {
+        if let Some(window) = self.streams.borrow_mut().window(stream).filter(|window| !window.is_closed()) {
             window.pass(self.state.now(), end, bytes);
         }
         self.begin_followers(stream, end);
+        self.answer_held_post(stream);
+    }
+
+    /// Gives the letters of a stream that still wait back to their sender. Their actor refuses the calls behind them.
+    fn close(&self, stream: u32) {
+        if let Some(window) = self.streams.borrow_mut().window(stream) {
+            window.close();
+        }
+        self.begin_followers(stream, u64::MAX);
+        self.answer_held_post(stream);
+    }
+
+    fn answer_held_post(&self, stream: u32) {
         let mut held = self.held_posts.borrow_mut();
         // an error means that the post has been answered
         if let Some(post) = held.remove(&stream) {
@@ -344,7 +357,10 @@ impl Posts {
 
     /// Waits until the letters before `end` are with their actor. Returns false if the post is due before, or a later one has come.
     async fn until_passed(&self, arrived: &Arrived, end: u64) -> Result<bool, CallError> {
-        while self.window(arrived.stream)?.passed() < end {
+        while let window = self.window(arrived.stream)?
+            && window.passed() < end
+            && !window.is_closed()
+        {
             let (progress, progressed) = oneshot::channel();
             self.held_posts.borrow_mut().insert(arrived.stream, progress);
             if !matches!(timeout_at(arrived.due, progressed).await, Ok(Ok(()))) {

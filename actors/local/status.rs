@@ -135,7 +135,10 @@ impl Status {
     fn lifecycle(&self) -> Object {
         let machine = self.caller.wiring().stage.borrow();
         let waits_for: Object = machine.waits_for().collect();
-        let Settings { drain_delay, drain_timeout, .. } = self.state.settings;
+        let Settings { drain_delay, mut drain_timeout, longest_drain, .. } = self.state.settings;
+        if self.caller.wiring().keys.hosts_any() {
+            drain_timeout = drain_timeout.max(longest_drain);
+        }
         let delay = (!drain_delay.is_zero()).then_some(("drainDelay", drain_delay));
         let timeout = (drain_timeout > DRAIN_TIME).then_some(("drainTimeout", drain_timeout));
         let times = delay.into_iter().chain(timeout).map(|(name, time)| (name, (time.as_millis() as u64).into()));

@@ -113,7 +113,7 @@ pub(super) async fn finish_calls(
         waits_for(HANDLERS.to_owned());
         let answered = ask_all(state, acknowledged.0.take(), Acknowledgement::Answered, waits_for, |_| {});
         let answered = answered.map(|()| waits_for(HANDLERS.to_owned()));
-        join(answered, finish_work(state, stage)).await;
+        join(answered, finish_work(state, wiring)).await;
         waits_for("the answers to the calls that this program has made".to_owned());
         while wiring.traffic.calls.are_under_way() {
             state.clock.sleep(POLL_INTERVAL).await;
@@ -148,9 +148,8 @@ fn and_more(count: usize) -> String {
 }
 
 /// Waits for the handlers while there is time, and then refuses the program's sends.
-async fn finish_work(state: &NodeState, stage: &Stage) {
-    let end = state.clock.after(stage.borrow().time_left(state.now()).saturating_sub(DELIVERY_TIME));
-    if timeout_at(end, stage.residents.call_roll()).await.is_err() {
+async fn finish_work(state: &NodeState, NodeWiring { stage, time, .. }: &NodeWiring) {
+    if !stage.wait_leaving(DELIVERY_TIME, time, stage.residents.call_roll()).await {
         stage.note_cut_short();
     }
     let has_work = || stage.residents.work.unfinished() > 0 || state.budgets.has_messages_in_inbox();
@@ -172,7 +171,7 @@ async fn finish_work(state: &NodeState, stage: &Stage) {
             state.clock.sleep(LINGERING).await;
             until_idle(state, stage).await;
         };
-        if timeout_at(end, finished).await.is_err() {
+        if !stage.wait_leaving(DELIVERY_TIME, time, finished).await {
             stage.note_cut_short();
         }
     }

@@ -28,13 +28,16 @@ use crate::{
         part::{AnyPart, GuestPart, Parts},
     },
     request::{Invoke, Request, Response},
-    runtime::{errors::stopping, owner::Owner, task::spawn},
+    runtime::{clock::Clock, errors::stopping, owner::Owner, task::spawn},
     wiring::{messages::Stop, node_wiring::NodeWiring, stage::Stage, state::NodeState},
 };
 
 /// After how long the log says what a task waits for, and the longest pause until it says that this has changed.
 const FIRST_NOTE: Duration = Duration::from_secs(1);
 const LATEST_NOTE: Duration = Duration::from_secs(16);
+
+/// The least time between two reports of a drain's progress.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Drives the lifecycle of one node. It outlives a panic of any actor.
 pub(crate) struct Phases {
@@ -85,6 +88,7 @@ impl Phases {
             *machine = Lifecycle::new(names)
                 .with_delay(state.settings.drain_delay.min(MAX_DEADLINE))
                 .with_drain_time(state.settings.drain_timeout.min(MAX_DEADLINE))
+                .with_longest_drain(state.settings.longest_drain.min(MAX_DEADLINE))
         });
         Rc::new(Phases {
             state,
@@ -152,6 +156,9 @@ impl Phases {
         self.stage.change(|machine| outputs = machine.handle(self.state.now(), input));
         if self.wiring.stage.phase() != former {
             log::debug!(target: "chinwag::node", "{} is {}", self.state.me, self.wiring.stage.phase());
+            if self.wiring.stage.phase() == Phase::Draining {
+                spawn(report_progress(Rc::downgrade(self), self.wiring.stage.clone(), self.state.clock));
+            }
         }
         for output in outputs {
             match output {
@@ -262,5 +269,20 @@ impl Phases {
             // an error means that the node has ended
             spawn(stopping.map(drop));
         }
+    }
+}
+
+/// Gives the lifecycle the progress of a drain, until the node has departed.
+async fn report_progress(phases: Weak<Phases>, stage: Arc<Stage>, clock: Clock) {
+    loop {
+        tokio::select! {
+            biased;
+            () = stage.until(Lifecycle::has_departed) => return,
+            () = stage.progress() => {}
+        }
+        let Some(phases) = phases.upgrade() else { return };
+        phases.give(Input::Progress);
+        drop(phases);
+        clock.sleep(PROGRESS_INTERVAL).await;
     }
 }

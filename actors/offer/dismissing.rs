@@ -30,13 +30,6 @@ impl ResidentsPart {
     pub(crate) fn new(wiring: Arc<NodeWiring>) -> ResidentsPart {
         ResidentsPart { wiring, is_draining: Cell::new(false) }
     }
-
-    /// Waits for something until only `reserve` is left of the drain.
-    async fn wait_leaving(&self, reserve: Duration, awaited: impl Future) {
-        let NodeWiring { stage, time, .. } = &*self.wiring;
-        let left = stage.borrow().time_left(time.now()).saturating_sub(reserve);
-        let _ = timeout_at(time.clock.after(left), awaited).await;
-    }
 }
 
 async fn dismiss_in_turn(dismissals: &[Arc<Dismissal>]) {
@@ -55,11 +48,11 @@ impl Part for ResidentsPart {
         }
         progress.waits_for("other parts, which may still need the actors");
         let others = stage.until(|lifecycle| lifecycle.waits_for().all(|(part, _)| part == ResidentsPart::NAME));
-        self.wait_leaving(LAST_WORDS_TIME, others).await;
+        stage.wait_leaving(LAST_WORDS_TIME, time, others).await;
         progress.waits_for("actors to handle their last messages");
         let dismissals = stage.residents.begin_to_end();
         let in_turn = timeout_at(time.clock.after(ORDERLY_TIME), dismiss_in_turn(&dismissals));
-        self.wait_leaving(LAST_WORDS_TIME * 3 / 4, in_turn).await;
+        stage.wait_leaving(LAST_WORDS_TIME * 3 / 4, time, in_turn).await;
         for dismissal in &dismissals {
             dismissal.request();
         }

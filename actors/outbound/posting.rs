@@ -25,7 +25,7 @@ use tokio::{sync::oneshot, task::yield_now, time::Instant};
 use super::following::Following;
 use crate::{
     limits::limiter::Permit,
-    runtime::{backoff::Backoff, task::spawn},
+    runtime::{backoff::Backoff, errors::has_stopped, task::spawn},
     wiring::{node_time::NodeTime, outboxes::Stream},
 };
 
@@ -139,7 +139,15 @@ where
                 heard = Instant::now();
                 backoff = SILENCE_BACKOFF;
             };
-            let Err(Setback { why, follows_taken }) = self.flow(on_answer).await else { return FlowEnd::Done };
+            let flowed = self.flow(on_answer).await;
+            if self.bag.with_stream(|stream| stream.window.is_closed()) == Some(true) {
+                let why = has_stopped(&"the actor");
+                self.end_stream(&why, FirstBatch::ReportLost);
+                let had_stream = true;
+                self.bag.give_up(&why, had_stream);
+                return FlowEnd::Done;
+            }
+            let Err(Setback { why, follows_taken }) = flowed else { return FlowEnd::Done };
             start_permit = None;
             let is_refused = why.is_answer() || why.kind == ErrorKind::Unauthorized;
             let has_stream = self.bag.with_stream(|_| ()).is_some();

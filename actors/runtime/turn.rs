@@ -5,6 +5,8 @@ use std::{
     rc::Rc,
 };
 
+use chinwag_protocol::value::Text;
+
 use super::work::{Work, WorkToken};
 
 thread_local! {
@@ -14,6 +16,8 @@ thread_local! {
 
 #[derive(Default)]
 struct TurnState {
+    /// The service of the key's address. A singleton has none.
+    service: Option<Text>,
     is_moving: Cell<bool>,
     holds: Work,
 }
@@ -23,6 +27,10 @@ struct TurnState {
 pub(crate) struct KeyTurn(Rc<TurnState>);
 
 impl KeyTurn {
+    pub(crate) fn new(service: Text) -> KeyTurn {
+        KeyTurn(Rc::new(TurnState { service: Some(service), ..TurnState::default() }))
+    }
+
     /// Runs code of the instance.
     pub(crate) fn within<T>(&self, run: impl FnOnce() -> T) -> T {
         /// Puts back what was there before, even if the code panics.
@@ -49,6 +57,11 @@ impl KeyTurn {
 /// Returns whether the code that runs now is that of an instance whose state leaves or arrives.
 pub(crate) fn is_moving() -> bool {
     CURRENT.with_borrow(|turn| turn.as_ref().is_some_and(|turn| turn.is_moving.get()))
+}
+
+/// Returns the service of the key whose code runs now.
+pub(crate) fn current_key() -> Option<Text> {
+    CURRENT.with_borrow(|turn| turn.as_ref()?.service.clone())
 }
 
 /// Keeps the instance whose code runs now from counting as idle, until the result is dropped.

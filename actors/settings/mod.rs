@@ -73,9 +73,12 @@ pub struct Settings {
     /// How long a node that is told to drain is not ready and still serves, before the drain begins. Make it longer than your load
     /// balancer takes to notice. Range: up to 10 minutes. Default: zero.
     pub drain_delay: Duration,
-    /// The longest time that a drain takes after that delay. Raise it for handlers or sessions that need longer, together with the grace
+    /// The time that a drain has after that delay. Raise it for handlers or sessions that need longer, together with the grace
     /// period of your service manager. Range: up to 10 minutes. Default: 8.5 s.
     pub drain_timeout: Duration,
+    /// A drain goes on beyond that time while keys work off their mailboxes or their states leave, for at most this long in all. Range: up
+    /// to 10 minutes. Default: 5 minutes.
+    pub longest_drain: Duration,
     /// The number of nodes that this node has spawned with `status.spawn` and that run. These may spawn
     /// [fewer](Settings::grandchildren). Range: from 0, which spawns none. Default: 1,024, about as many as a small machine holds.
     pub children: usize,
@@ -192,6 +195,7 @@ impl Default for Settings {
             longest_deadline: MAX_DEADLINE,
             drain_delay: Duration::ZERO,
             drain_timeout: chinwag_protocol::lifecycle::DRAIN_TIME,
+            longest_drain: chinwag_protocol::lifecycle::LONGEST_DRAIN,
             children: defaults::CHILDREN,
             connections: defaults::CONNECTIONS,
             calls_to_a_peer: defaults::CALLS_TO_A_PEER,

@@ -1,8 +1,11 @@
 //! [`Stage`]: what the lifecycle publishes of where the node is in its life.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, AtomicU64, Ordering},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
 };
 
 use chinwag_protocol::{
@@ -10,6 +13,9 @@ use chinwag_protocol::{
     lifecycle::{Lifecycle, Phase},
 };
 
+use tokio::sync::Notify;
+
+use super::node_time::NodeTime;
 use crate::{
     request::Source,
     runtime::{
@@ -40,6 +46,7 @@ pub(crate) struct Stage {
     is_cut_short: AtomicBool,
     refused_sends: AtomicU64,
     has_had_last_words: AtomicBool,
+    progress: Notify,
 }
 
 impl Stage {
@@ -58,6 +65,7 @@ impl Stage {
             is_cut_short: false.into(),
             refused_sends: 0.into(),
             has_had_last_words: false.into(),
+            progress: Notify::new(),
         }
     }
 
@@ -107,6 +115,35 @@ impl Stage {
 
     pub(crate) fn has_had_last_words(&self) -> bool {
         self.has_had_last_words.load(Ordering::Relaxed)
+    }
+
+    /// Takes the report that a drain has come closer to handing over a state, from any thread.
+    pub(crate) fn note_progress(&self) {
+        self.progress.notify_one();
+    }
+
+    /// Waits for such a report.
+    pub(crate) async fn progress(&self) {
+        self.progress.notified().await;
+    }
+
+    /// Waits for something until only `reserve` is left of the drain. Returns whether it has ended.
+    pub(crate) async fn wait_leaving(&self, reserve: Duration, time: &NodeTime, awaited: impl Future) -> bool {
+        let is_over = async {
+            // progress moves the end of the drain
+            loop {
+                let left = self.borrow().time_left(time.now()).saturating_sub(reserve);
+                time.clock.sleep(left).await;
+                if self.borrow().time_left(time.now()) <= reserve {
+                    return;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            _ = awaited => true,
+            () = is_over => false,
+        }
     }
 
     pub(crate) fn note_cut_short(&self) {

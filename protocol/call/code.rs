@@ -27,6 +27,8 @@ pub enum ErrorCode {
     ClockAhead,
     /// A newcomer does not answer at the address that it states.
     NoCallBack,
+    /// The key does not run, and the message may not start it.
+    KeyNotRunning,
 }
 
 impl ErrorCode {
@@ -44,6 +46,7 @@ impl ErrorCode {
             ErrorCode::OtherClusterName => "OTHER_CLUSTER_NAME",
             ErrorCode::ClockAhead => "CLOCK_AHEAD",
             ErrorCode::NoCallBack => "NO_CALL_BACK",
+            ErrorCode::KeyNotRunning => "KEY_NOT_RUNNING",
         }
     }
 }

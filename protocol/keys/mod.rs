@@ -42,7 +42,7 @@ mod wire;
 pub use self::{
     batch::{Batch, MAX_BATCHES},
     host::{Closing, Config, Failure, Host, NO_HEIR, Origin, Output, Remains, Time},
-    names::{KeyName, MAX_KEY_BYTES, fact_key, hash_of, text_of},
+    names::{IF_RUNNING_SUFFIX, KeyName, MAX_KEY_BYTES, fact_key, hash_of, text_of},
     view::{Standing, Statement, View},
     wire::{Answer, MAX_STATE_BYTES, Question, Request, Term},
 };

@@ -13,6 +13,9 @@ pub const MAX_KEY_BYTES: usize = 512;
 const STARTING: &str = "key/";
 const IF_RUNNING: &str = "running/";
 
+/// Follows the method of a message that may not start its key, on the way to an instance.
+pub const IF_RUNNING_SUFFIX: &str = "-if-running";
+
 /// Returns the key of the fact by which a node says that it hosts a name.
 pub fn fact_key(gid: &Gid, name: &str) -> Text {
     format!("keys/{gid}/{name}").into()
@@ -46,6 +49,11 @@ impl KeyName {
     pub fn service(&self, may_start: bool) -> Text {
         let prefix = if may_start { STARTING } else { IF_RUNNING };
         format!("{prefix}{}/{}/{}", self.gid, self.name, self.key).into()
+    }
+
+    /// Returns whether a service is that of a key, and its messages may start it.
+    pub fn may_start(service: &str) -> bool {
+        service.starts_with(STARTING)
     }
 
     /// Reads such a service. Returns the key, and whether its messages may start it.

@@ -31,10 +31,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::value::Text;
 
-/// How long a drain takes at most by default. With the farewell, the process then ends within the ten seconds after which container runtimes kill it.
+/// How long a drain takes at most by default, unless it makes [progress](Input::Progress). With the farewell, the process then ends
+/// within the ten seconds after which container runtimes kill it.
 pub const DRAIN_TIME: Duration = Duration::from_millis(8_500);
 
-/// The part of it for members that do not acknowledge the announcement. A call that arrives at its end still has its default deadline.
+/// How long a drain that makes progress takes at most by default.
+pub const LONGEST_DRAIN: Duration = Duration::from_mins(5);
+
+/// How much of a drain is left after progress, at the least. A guess: several times what a state needs to reach its next host.
+const TIME_AFTER_PROGRESS: Duration = Duration::from_secs(6);
+
+/// The part of a drain for members that do not acknowledge the announcement. A call that arrives at its end still has its default deadline.
 const ANNOUNCING: Duration = Duration::from_millis(2_500);
 
 /// The last part of a drain, in which the node refuses its program's sends, so that it can deliver those that it has taken.
@@ -147,6 +154,8 @@ pub enum Input {
     Leave,
     /// The node is to drain.
     Drain,
+    /// A part has come closer to handing over what would otherwise be lost.
+    Progress,
     /// The node is to stop without waiting for calls.
     Stop,
     /// The time of an [`Output::Wake`] may have come.
@@ -193,6 +202,8 @@ pub struct Lifecycle {
     told: Option<Duration>,
     delay: Duration,
     drain_time: Duration,
+    /// Progress raises `drain_time` up to this.
+    longest_drain: Duration,
 }
 
 impl Lifecycle {
@@ -210,6 +221,7 @@ impl Lifecycle {
             told: None,
             delay: Duration::ZERO,
             drain_time: DRAIN_TIME,
+            longest_drain: LONGEST_DRAIN,
         }
     }
 
@@ -223,6 +235,12 @@ impl Lifecycle {
     #[must_use]
     pub fn with_drain_time(self, time: Duration) -> Lifecycle {
         Lifecycle { drain_time: time, ..self }
+    }
+
+    /// Gives a drain that makes progress another limit than [`LONGEST_DRAIN`].
+    #[must_use]
+    pub fn with_longest_drain(self, time: Duration) -> Lifecycle {
+        Lifecycle { longest_drain: time, ..self }
     }
 
     /// Returns whether the node drains and its delay has passed, or it stops, or has ended.
@@ -290,6 +308,9 @@ impl Lifecycle {
     pub fn handle(&mut self, now: Duration, input: Input) -> Vec<Output> {
         use Phase::{CatchingUp, Draining, Ended, Left, Ready, Starting};
         let mut out = Vec::new();
+        if matches!(input, Input::Stop) {
+            self.longest_drain = Duration::ZERO;
+        }
         match (self.phase, input) {
             (Ended, _) => {}
             (_, Input::End) => self.enter(Ended, &mut out),
@@ -338,8 +359,9 @@ impl Lifecycle {
                     departure.ends = departure.ends.min(now + STOP_TIME);
                 }
             }
+            (Draining, Input::Progress) => self.extend_drain(now),
             (_, Input::Timer) => self.expire(now, &mut out),
-            (_, Input::Start | Input::Override | Input::Leave | Input::Drain | Input::Stop) => {}
+            (_, Input::Start | Input::Override | Input::Leave | Input::Drain | Input::Progress | Input::Stop) => {}
         }
         if self.running.is_empty() {
             crate::release_if_empty(&mut self.running);
@@ -361,6 +383,15 @@ impl Lifecycle {
     fn begin_drain(&mut self, out: &mut Vec<Output>) {
         self.run(if self.is_outside { Task::FinishCalls } else { Task::Announce }, out);
         self.run_parts(Task::HandOver, out);
+    }
+
+    fn extend_drain(&mut self, now: Duration) {
+        let Some(departure) = &mut self.departure else { return };
+        let needed = (now + TIME_AFTER_PROGRESS).saturating_sub(departure.began).min(self.longest_drain);
+        if needed > self.drain_time {
+            self.drain_time = needed;
+            departure.ends = departure.began + needed;
+        }
     }
 
     fn depart(&mut self, phase: Phase, now: Duration, time: Duration, out: &mut Vec<Output>) {

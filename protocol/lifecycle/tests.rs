@@ -97,6 +97,27 @@ fn a_drain_whose_tasks_end_takes_no_time_and_hands_over_again_after_the_last_cal
 }
 
 #[test]
+fn progress_extends_a_drain_up_to_its_limit_and_never_a_stop() {
+    let mut node = LifecycleNode::ready();
+    node.give(Input::Drain);
+    node.finish(Task::Announce);
+    let mut ends = Vec::new();
+    for now in [ms(1_000), ms(7_000), LONGEST_DRAIN - ms(2_000)] {
+        node.now = now;
+        node.give(Input::Progress);
+        ends.push(node.wake.unwrap() + HANDING_OVER);
+    }
+    assert_eq!(ends, [DRAIN_TIME, ms(7_000) + TIME_AFTER_PROGRESS, LONGEST_DRAIN]);
+
+    let mut node = LifecycleNode::ready();
+    node.give(Input::Drain);
+    node.now = ms(7_000);
+    node.give(Input::Stop);
+    node.give(Input::Progress);
+    assert_eq!(node.wake, Some(ms(7_000) + STOP_TIME));
+}
+
+#[test]
 fn a_drain_whose_tasks_never_end_keeps_its_budget_and_reports_each() {
     let mut node = LifecycleNode::ready();
     node.give(Input::Drain);

@@ -14,6 +14,8 @@
 //! A call that is made while letters are under way leaves at once, as `comm.follow` with a post of one letter. It takes no number. The
 //! receiver begins it when the letters before `first` are in the mailbox, and before any later one. It is sent once for each stream.
 //!
+//! The instance of a key that stops or moves closes its streams. The letters that are not in its mailbox then go to the next instance.
+//!
 //! Unnamed actors have such a stream only while they need one. Otherwise they share one, as `shared.rs` describes.
 //!
 //! Each letter has a [`Cause`] of its own, and the letters of a post share its rights.
@@ -332,7 +334,7 @@ impl Streams {
     pub fn open(&mut self, mut draw: impl FnMut() -> u32) -> u32 {
         if self.open.len() >= MAX_STREAMS {
             // a sender would repeat the letters that wait here, and the inbox bounds how many streams have such
-            let is_idle = |window: &ReceiveWindow| window.passed() >= window.taken();
+            let is_idle = |window: &ReceiveWindow| !window.has_waiting();
             let mut uses =
                 Vec::from_iter(self.open.values().filter(|(window, _)| is_idle(window)).map(|(_, used)| *used));
             uses.sort_unstable();

@@ -41,6 +41,22 @@ fn full_batches_use_the_credit_that_small_ones_leave() {
     assert_eq!(count_sent(BatchSize::Full, 2 * BATCH), MAX_CREDIT / (2 * BATCH));
 }
 
+#[test]
+fn a_closed_receiver_gives_back_all_that_it_has_not_passed_on_even_if_an_older_answer_comes_last() {
+    let mut sender = SendWindow::with_credit(TRIP, MAX_CREDIT);
+    let mut receiver = ReceiveWindow::default();
+    let tickets = [0, 1, 2].map(|batch| sender.send(TRIP, BatchSize::Any, || Some((batch, 1, 1))).unwrap().0);
+    receiver.take(3);
+    let older = receiver.update(TRIP, usize::MAX);
+    receiver.pass(TRIP, 1, 1);
+    receiver.close();
+    assert_eq!(sender.answered(TRIP, tickets[0], receiver.update(TRIP, usize::MAX)), [0]);
+    sender.failed(tickets[1], true);
+    assert!(sender.answered(TRIP, tickets[2], older).is_empty());
+    assert!(sender.is_closed() && !sender.has_room(TRIP) && sender.ask().is_none());
+    assert!(sender.into_batches().eq([(1, Fate::Undelivered), (2, Fate::Undelivered)]));
+}
+
 #[derive(Clone, Debug)]
 enum WindowEvent {
     Send(u64),

@@ -18,6 +18,7 @@ use super::{
     instance::{KeyInstance, Moving, Recipe, State, Unwritten},
     status::{Hostings, resume},
     threads::Threads,
+    unanswered::with_revocable,
 };
 use crate::{
     handle::{Group, NodeHandle},
@@ -325,7 +326,9 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
         let gid = group.gid()?.clone();
         let wiring = group.caller().wiring().clone();
         let node = NodeHandle::new(wiring.clone());
-        let methods = offer.methods_in(&Scope::new(node.clone(), Gid::local())).into();
+        let methods = offer.methods_in(&Scope::new(node.clone(), Gid::local()));
+        let listed = methods.iter().map(|method| method.name.to_string()).collect();
+        let methods = with_revocable::<A>(methods).into();
         AnyOffer::from(offer).check()?;
         group.check_can_host(&name).await?;
         let threads = Threads::start(&name, if wiring.settings.has_threads { threads } else { 0 })
@@ -337,7 +340,7 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
         let hosting = hostings.add(&fact).ok_or_else(is_hosted)?;
         let part_name = format!("keys.{gid}.{name}");
         let config = Config::new(recipe.moving.is_some(), max_instances);
-        let plan = Plan { gid, name, recipe: Arc::new(recipe), methods, config, min_members, threads };
+        let plan = Plan { gid, name, recipe: Arc::new(recipe), listed, methods, config, min_members, threads };
         let of_node = wiring.clone();
         let of_name = hosting.clone();
         wiring.post(Box::pin(async move { drop(spawn(keep_hosting(of_node, plan, of_name))) }))?;

@@ -52,6 +52,8 @@ pub(super) struct Plan {
     pub gid: Gid,
     pub name: Text,
     pub recipe: Arc<dyn AnyRecipe>,
+    /// The names of the messages that the program has listed, and all methods of an instance.
+    pub listed: Vec<String>,
     pub methods: Arc<[Method]>,
     pub config: Config,
     pub min_members: usize,
@@ -254,7 +256,7 @@ impl HostTask {
         let is_new = self.wish.replace(wish).is_none_or(|former| (former == Wish::Host) != (wish == Wish::Host));
         let mut is_changed = false;
         if is_new {
-            let methods = plan.methods.iter().map(|method| method.name.to_string()).collect();
+            let methods = plan.listed.clone();
             let statement = Value::from_serialize(&Statement { hosting: *number, drains: wish != Wish::Host, methods });
             match wiring.cluster.facts.set(wiring.me.key(), &fact_key(&plan.gid, &plan.name), statement.ok()) {
                 Ok(is_set) => is_changed = is_set,
@@ -300,7 +302,7 @@ impl HostTask {
         is_busy || !self.has_quorum
     }
 
-    /// Asks the members whether they are there, and closes or opens the doors of all instances.
+    /// Asks the members whether they are there, and closes or opens the gates of all instances.
     fn call_roll(&mut self) {
         let shared = self.shared.clone();
         let wiring = &shared.wiring;
@@ -377,7 +379,7 @@ impl HostTask {
                 self.unwritten.insert(key.clone(), State::Unwritten(state));
                 Remains::Unwritten(why)
             }
-            Ending::Stillborn => {
+            Ending::StoppedAtOnce => {
                 let failure = Failure::Transient("it has stopped before its first message".to_owned());
                 return self.note_failure(&key, &failure);
             }
@@ -478,9 +480,9 @@ impl HostTask {
         self.hosting
             .figures
             .send_modify(|figures| if state.is_some() { figures.moves += 1 } else { figures.starts += 1 });
-        let Prepared { address, work, task } = shared.plan.recipe.clone().prepare(Launch {
+        let Prepared { address, unanswered, task } = shared.plan.recipe.clone().prepare(Launch {
             wiring: shared.wiring.clone(),
-            key: key.clone(),
+            name: self.name_of(&key),
             term,
             state,
             backlog: self.backlogs.remove(&key),
@@ -491,7 +493,7 @@ impl HostTask {
             order: ordered,
         });
         shared.plan.threads.spawn(hash_of(&key), task);
-        let kept = Rc::new(Kept::new(address, work, order));
+        let kept = Rc::new(Kept::new(address, unanswered, order));
         self.instances.insert(key.clone(), (term, kept.clone()));
         spawn(async move {
             match starting.await.unwrap_or_else(|_| Err(Failure::Transient("its thread has ended".to_owned()))) {
@@ -529,6 +531,9 @@ impl HostTask {
         let trouble = trouble.or_else(|| self.pending.trouble());
         let slowest = self.pending.oldest();
         self.hosting.figures.send_if_modified(|figures| {
+            if machine.is_draining() && machine.held() < figures.held {
+                wiring.stage.note_progress();
+            }
             let is_same = figures.is_stated
                 && figures.slowest.as_ref() == slowest
                 && figures.held == machine.held()

@@ -30,7 +30,7 @@ use tokio::{
     time::{Instant, sleep_until, timeout_at},
 };
 
-use super::threads::MakeTask;
+use super::{threads::MakeTask, unanswered::UnansweredMessages};
 use crate::{
     cluster::offered::AnyAddress,
     delivery::Sent,
@@ -44,9 +44,8 @@ use crate::{
         lasting_mailbox::LastingMailbox,
         residents::{Dismissal, Residence, Resident},
         turn::KeyTurn,
-        work::Work,
     },
-    wiring::{caller::Caller, node_wiring::NodeWiring, reading::reading_as},
+    wiring::{caller::Caller, node_wiring::NodeWiring, reading::reading_as, stage::Stage},
 };
 
 /// How long a new instance has for its first message, which its sender sends only once it knows the address. A guess: some round trips.
@@ -56,21 +55,20 @@ const FIRST_MESSAGE_TIME: Duration = Duration::from_secs(2);
 #[doc(hidden)]
 pub struct KeyInstance<A: Actor> {
     sender: AddressSender<A>,
-    /// The messages that have come by the key's address, and have no answer.
-    work: Arc<Work>,
+    pub(super) unanswered: Arc<UnansweredMessages>,
 }
 
 impl<A: Actor> KeyInstance<A> {
-    pub(super) fn new(work: Arc<Work>) -> (KeyInstance<A>, AddressReceiver<A>) {
+    pub(super) fn new(unanswered: Arc<UnansweredMessages>) -> (KeyInstance<A>, AddressReceiver<A>) {
         // admission bounds the messages, as for any supervised actor
         let (sender, receiver) = channel(0);
-        (KeyInstance { sender, work }, receiver)
+        (KeyInstance { sender, unanswered }, receiver)
     }
 }
 
 impl<A: Actor> Clone for KeyInstance<A> {
     fn clone(&self) -> KeyInstance<A> {
-        KeyInstance { sender: self.sender.clone(), work: self.work.clone() }
+        KeyInstance { sender: self.sender.clone(), unanswered: self.unanswered.clone() }
     }
 }
 
@@ -81,7 +79,7 @@ impl<A: Actor> fmt::Debug for KeyInstance<A> {
 }
 
 impl<A: Actor> Instance for KeyInstance<A> {
-    /// Only its host ends it, by its door.
+    /// Only its host ends it, by its gate.
     fn is_connected(&self) -> bool {
         true
     }
@@ -98,7 +96,7 @@ where
     M: Message<Result: Send> + Send + 'static,
 {
     fn send_to_mailbox(&self, message: M) -> Option<Sent<M::Result>> {
-        let work = self.work.begin();
+        let work = self.unanswered.begin();
         let sent = match self.sender.send(message) {
             // The actor has set a capacity, beside which each new clone has a place.
             Err(SendError::Full(message)) => self.sender.clone().send(message),
@@ -156,7 +154,7 @@ pub(super) trait AnyRecipe: Send + Sync {
 /// What an instance begins with, and how it talks to its host.
 pub(super) struct Launch {
     pub wiring: Arc<NodeWiring>,
-    pub key: Text,
+    pub name: KeyName,
     pub term: Term,
     pub state: Option<State>,
     pub backlog: Option<Backlog>,
@@ -178,8 +176,7 @@ pub(super) struct Order {
 pub(super) struct Prepared {
     /// Makes an address for each name under which the node offers it.
     pub address: Box<dyn Fn() -> Box<dyn AnyAddress>>,
-    /// Its messages that have no answer.
-    pub work: Arc<Work>,
+    pub unanswered: Arc<UnansweredMessages>,
     pub task: MakeTask,
 }
 
@@ -187,7 +184,7 @@ pub(super) struct Prepared {
 pub(super) struct Backlog {
     /// A `Vec<Envelope<A>>`.
     messages: Box<dyn Any + Send>,
-    work: Arc<Work>,
+    unanswered: Arc<UnansweredMessages>,
 }
 
 /// What an instance has left.
@@ -199,17 +196,17 @@ pub(super) enum Ending {
     /// Its state should have moved or been saved, and was not.
     Lost(String),
     /// It has stopped before its first message. A further instance would probably do the same.
-    Stillborn,
+    StoppedAtOnce,
 }
 
 impl<A: Actor<Context = Context<A>>> AnyRecipe for Recipe<A> {
     fn prepare(self: Arc<Recipe<A>>, launch: Launch) -> Prepared {
-        let work = launch.backlog.as_ref().map_or_else(Arc::default, |backlog| backlog.work.clone());
-        let (address, receiver) = KeyInstance::<A>::new(work.clone());
+        let unanswered = launch.backlog.as_ref().map_or_else(Arc::default, |backlog| backlog.unanswered.clone());
+        let (address, receiver) = KeyInstance::<A>::new(unanswered.clone());
         Prepared {
             address: Box::new(move || Box::new(Erased(address.clone()))),
-            work: work.clone(),
-            task: Box::new(move || Box::pin(live(self, launch, receiver, work))),
+            unanswered: unanswered.clone(),
+            task: Box::new(move || Box::pin(live(self, launch, receiver, unanswered))),
         }
     }
 
@@ -228,22 +225,26 @@ struct Life<A: Actor<Context = Context<A>>> {
     /// What the code of the actor can learn of its key.
     turn: KeyTurn,
     dismissal: Arc<Dismissal>,
-    work: Arc<Work>,
+    unanswered: Arc<UnansweredMessages>,
     /// How many messages it had taken when it last took one, and when that was.
     taken: u64,
     active_at: Instant,
+    /// Set while it works off its mailbox before it stops. A drain goes on while it does.
+    awaited_by: Option<Arc<Stage>>,
 }
 
 async fn live<A: Actor<Context = Context<A>>>(
     recipe: Arc<Recipe<A>>,
     launch: Launch,
     receiver: AddressReceiver<A>,
-    work: Arc<Work>,
+    unanswered: Arc<UnansweredMessages>,
 ) {
-    let Launch { wiring, key, term, state, backlog, started, ask_to_close, mut order } = launch;
+    let Launch { wiring, name, term, state, backlog, started, ask_to_close, mut order } = launch;
     let is_new = state.is_none();
+    let may_start = true;
+    let turn = KeyTurn::new(name.service(may_start));
     // the boxes keep the task small while it waits for messages
-    let actor = match Box::pin(construct(&recipe, &wiring, key, term, state)).await {
+    let actor = match Box::pin(construct(&recipe, &wiring, &turn, name.key, term, state)).await {
         Ok(actor) => actor,
         Err(why) => return drop(started.send(Err(why))),
     };
@@ -255,7 +256,7 @@ async fn live<A: Actor<Context = Context<A>>>(
     }
     let actor = ActorInstance::new(|| actor, mailbox);
     let mut life =
-        Life { recipe, actor, turn: KeyTurn::default(), dismissal, work, taken: 0, active_at: Instant::now() };
+        Life { recipe, actor, turn, dismissal, unanswered, taken: 0, active_at: Instant::now(), awaited_by: None };
     // an error means that the node has ended, and so does the order
     let _ = started.send(Ok(()));
     let (ended, ending) = match life.serve(&wiring, &mut order, &*ask_to_close).await {
@@ -278,11 +279,11 @@ async fn live<A: Actor<Context = Context<A>>>(
 async fn construct<A>(
     recipe: &Recipe<A>,
     wiring: &Arc<NodeWiring>,
+    turn: &KeyTurn,
     key: Text,
     term: Term,
     state: Option<State>,
 ) -> Result<A, Failure> {
-    let turn = KeyTurn::default();
     turn.set_moving(state.is_some());
     let constructing = async {
         let key = key.to_string();
@@ -296,9 +297,9 @@ async fn construct<A>(
         constructing.map_err(Failure::Unreadable)?.await.map_err(Failure::Transient)
     };
     let mut constructing = pin!(AssertUnwindSafe(constructing).catch_unwind());
-    poll_fn(|task| turn.within(|| constructing.poll_unpin(task)))
-        .await
-        .unwrap_or_else(|_| Err(Failure::Transient("its constructor has panicked".to_owned())))
+    let constructed = poll_fn(|task| turn.within(|| constructing.poll_unpin(task))).await;
+    turn.set_moving(false);
+    constructed.unwrap_or_else(|_| Err(Failure::Transient("its constructor has panicked".to_owned())))
 }
 
 impl<A: Actor<Context = Context<A>>> Life<A> {
@@ -312,6 +313,9 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
             if self.actor.taken() != self.taken {
                 self.taken = self.actor.taken();
                 self.active_at = Instant::now();
+                if let Some(stage) = &self.awaited_by {
+                    stage.note_progress();
+                }
             }
             other.as_mut().poll(task).map(Ok)
         })
@@ -341,7 +345,7 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
                 return Ok(order);
             }
             if self.active_at == since && since.elapsed() >= patience {
-                if self.work.unfinished() == 0 && !self.turn.is_held() {
+                if self.unanswered.work.unfinished() == 0 && !self.turn.is_held() {
                     ask_to_close(Closing::Idle);
                 }
                 // a host that lacks its members keeps the instance
@@ -374,9 +378,12 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
         closing: Closing,
     ) -> Result<Ending, InstanceEnd<A>> {
         let emptied = self.after_mailbox(|_, _, done| _ = done.send(())).await;
+        self.awaited_by = Some(wiring.stage.clone());
         let _ = self.run_until(emptied).await?;
-        let work = self.work.clone();
-        let _ = self.run_until(timeout_at(wiring.time.clock.after(ANSWERING_TIME), work.until_idle())).await?;
+        self.awaited_by = None;
+        let unanswered = self.unanswered.clone();
+        let answered = timeout_at(wiring.time.clock.after(ANSWERING_TIME), unanswered.work.until_idle());
+        let _ = self.run_until(answered).await?;
         let recipe = self.recipe.clone();
         let mut ending = Ending::Nothing;
         if recipe.before_stop.is_some() && closing != Closing::Outranked {
@@ -420,11 +427,11 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
         };
         let (taken, messages) = mailbox.into_rest().await;
         if taken == 0 && is_new && self.active_at.elapsed() < FIRST_MESSAGE_TIME {
-            Ending::Stillborn
-        } else if messages.is_empty() || self.work.unfinished() == 0 {
-            Ending::Nothing
+            Ending::StoppedAtOnce
+        } else if self.unanswered.revoke_until_start(messages.len()) {
+            Ending::Backlog(Backlog { messages: Box::new(messages), unanswered: self.unanswered.clone() })
         } else {
-            Ending::Backlog(Backlog { messages: Box::new(messages), work: self.work.clone() })
+            Ending::Nothing
         }
     }
 }

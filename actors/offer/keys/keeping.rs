@@ -1,4 +1,4 @@
-//! [`Kept`]: an instance of a key as the node's thread has it: an unnamed actor with a door.
+//! [`Kept`]: an instance of a key as the node's thread has it: an unnamed actor with a gate.
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -9,10 +9,12 @@ use chinwag_protocol::{
 };
 use tokio::sync::{Mutex, oneshot};
 
-use super::instance::{Ending, Order};
+use super::{
+    instance::{Ending, Order},
+    unanswered::UnansweredMessages,
+};
 use crate::{
     cluster::offered::{AnyAddress, Method, Offered},
-    runtime::work::Work,
     wiring::{
         messages::{AddOffer, RemoveOffer},
         node_wiring::NodeWiring,
@@ -22,8 +24,7 @@ use crate::{
 /// An instance that has been launched.
 pub(super) struct Kept {
     address: Box<dyn Fn() -> Box<dyn AnyAddress>>,
-    /// Its messages that have no answer.
-    work: Arc<Work>,
+    unanswered: Arc<UnansweredMessages>,
     /// Its steps take the lock in turn, so they keep their order.
     state: Mutex<KeptState>,
 }
@@ -36,26 +37,26 @@ struct KeptState {
 impl Kept {
     pub(super) fn new(
         address: Box<dyn Fn() -> Box<dyn AnyAddress>>,
-        work: Arc<Work>,
+        unanswered: Arc<UnansweredMessages>,
         order: oneshot::Sender<Order>,
     ) -> Kept {
-        Kept { address, work, state: Mutex::new(KeptState { offered: None, order: Some(order) }) }
+        Kept { address, unanswered, state: Mutex::new(KeptState { offered: None, order: Some(order) }) }
     }
 
     pub(super) fn is_answering(&self) -> bool {
-        self.work.unfinished() > 0
+        self.unanswered.work.unfinished() > 0
     }
 
     /// Offers the instance under a new name, and returns that. A name that has refused a message never takes one again.
     pub(super) async fn open(&self, wiring: &NodeWiring, methods: Arc<[Method]>) -> Result<Text, CallError> {
         let mut state = self.state.lock().await;
         if let Some(former) = state.offered.take() {
-            close_door(wiring, &former).await;
+            close_gate(wiring, &former).await;
             wiring.actors.routes.deliver(RemoveOffer(former.name.clone())).await?;
         }
         let name = wiring.draw_name();
         let mut offered = Offered::new(name.clone(), (self.address)(), methods);
-        offered.door = Some(Box::default());
+        offered.gate = Some(Box::default());
         let offered = Arc::new(offered);
         let added = offered.clone();
         wiring.actors.routes.deliver(AddOffer(Box::new(move || (added, Box::new(|| {}))))).await??;
@@ -66,7 +67,7 @@ impl Kept {
     /// Refuses further messages, and keeps the instance.
     pub(super) async fn suspend(&self, wiring: &NodeWiring) {
         if let Some(offered) = &self.state.lock().await.offered {
-            close_door(wiring, offered).await;
+            close_gate(wiring, offered).await;
         }
     }
 
@@ -77,7 +78,7 @@ impl Kept {
         let mut state = self.state.lock().await;
         let offered = state.offered.take();
         if let Some(offered) = &offered {
-            close_door(wiring, offered).await;
+            close_gate(wiring, offered).await;
         }
         let (ended, ending) = oneshot::channel();
         if let Some(order) = state.order.take() {
@@ -96,10 +97,7 @@ impl Kept {
 }
 
 /// Makes an instance refuse further messages, and waits until the earlier ones are in its mailbox.
-async fn close_door(wiring: &NodeWiring, offered: &Offered) {
-    if let Some(door) = &offered.door {
-        door.close();
-        door.admitted.until_idle().await;
-    }
+async fn close_gate(wiring: &NodeWiring, offered: &Offered) {
+    offered.close_gate().await;
     wiring.queues.flush(&offered.inlet);
 }

@@ -3,7 +3,7 @@
 //! ```text
 //! group.per_key("rooms", …).start()   states `keys/GID/rooms`, and starts the task of the name     host.rs
 //! a sender locates a key              constructs an instance, and offers it as an unnamed actor    keeping.rs, instance.rs
-//! it is idle, stops, or has to move   closes its door, lets it finish its mailbox, and takes its state
+//! it is idle, stops, or has to move   closes its gate, lets it finish its mailbox, and takes its state
 //! ```
 //!
 //! [`chinwag_protocol::keys`] decides, and `outbound/keys/` is the sender's side.
@@ -15,6 +15,7 @@ mod keeping;
 mod pending;
 mod status;
 mod threads;
+mod unanswered;
 
 pub(super) use self::status::Hostings;
 pub use self::{definition::PerKey, instance::KeyInstance};

@@ -2,7 +2,10 @@
 
 use std::{fmt, sync::Arc};
 
-use chinwag_protocol::{call::CallError, keys::KeyName};
+use chinwag_protocol::{
+    call::{CallError, ErrorCode},
+    keys::{IF_RUNNING_SUFFIX, KeyName},
+};
 use tokio::{sync::oneshot, time::Instant};
 
 use crate::{
@@ -42,6 +45,9 @@ impl OpenLine<'_> {
     pub(super) fn pass_call(self, QueuedCall { typed, deadline, mut replier, .. }: QueuedCall, number: u64) {
         let OpenLine { wiring, line, instance } = self;
         let mut call = typed.call.clone();
+        if !KeyName::may_start(&call.service) {
+            call.method = call.method + IF_RUNNING_SUFFIX;
+        }
         call.service = instance.target.key.actor.clone();
         let passed = Typed { call, message: typed.message.clone(), lane: instance.target.lane };
         replier.second_chance = Some(Box::new(CallOfLine {
@@ -80,7 +86,8 @@ impl SecondChance for CallOfLine {
     fn take(self: Box<CallOfLine>, replier: Replier, mut why: CallError) {
         // the host knows the instance by a name that means nothing to the caller
         why.message = why.message.replace(self.instance.key.actor.as_str(), &self.line.name.actor());
-        if !is_gone(&why) {
+        // later messages may have started the key again, and this one must not come after them
+        if !is_gone(&why) || why.has_code(ErrorCode::KeyNotRunning) {
             return replier.reply(Err(why));
         }
         let CallOfLine { wiring, line, typed, deadline, number, _of_line, _on_host, .. } = *self;

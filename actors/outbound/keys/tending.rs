@@ -7,10 +7,10 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{Call, CallError, Client, ErrorKind},
+    call::{Call, CallError, Client, ErrorCode, ErrorKind},
     identity::Nid,
-    keys::KeyName,
-    link::Lane,
+    keys::{IF_RUNNING_SUFFIX, KeyName},
+    link::{Lane, posts::Letter},
     packed::Packed,
 };
 use futures_util::future::{OptionFuture, join_all};
@@ -101,6 +101,10 @@ impl KeyAddress {
     ) -> Result<Option<oneshot::Receiver<()>>, CallError> {
         let line = self.line(wiring)?;
         letter.place = Some(Place { number: 0, may_start: self.may_start });
+        if !self.may_start {
+            let Letter { method, message } = letter.letters.first().clone();
+            letter.letters = Letter { method: method + IF_RUNNING_SUFFIX, message }.into();
+        }
         let mut state = line.lock();
         let number = if matches!(state.route, LineRoute::Open(_)) { state.number(1) } else { 0 };
         if let LineRoute::Open(instance) = &state.route {
@@ -222,7 +226,7 @@ impl LineTask {
                 Some(Ok(Ok(Some(instance)))) => self.open(instance),
                 Some(Ok(Ok(None))) => {
                     let why = CallError::new(ErrorKind::NoOffer, format!("{} does not run", line.name));
-                    self.fail_first(|item| !may_start_with(item), &why);
+                    self.fail_first(|item| !may_start_with(item), &why.with_code(ErrorCode::KeyNotRunning));
                 }
                 Some(Ok(Err(why))) => self.fail_first(|_| true, &why),
                 Some(Err(_)) => self.fail_first(|_| true, &self.too_late()),
@@ -376,7 +380,7 @@ fn deadline_of(item: &Item) -> Option<Instant> {
 fn may_start_with(item: &Item) -> bool {
     match item {
         Item::Letter(letter) => letter.place.is_some_and(|place| place.may_start),
-        Item::Call(call) => KeyName::of_service(&call.typed.call.service).is_some_and(|(_, may_start)| may_start),
+        Item::Call(call) => KeyName::may_start(&call.typed.call.service),
         Item::Watcher(_) => false,
     }
 }

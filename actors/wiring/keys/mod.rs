@@ -91,6 +91,11 @@ impl Keys {
         line
     }
 
+    /// Returns the line with a service, if there is one.
+    pub(crate) fn find_line(&self, service: &str) -> Option<Arc<KeyLine>> {
+        self.lines.lock().0.get(service).cloned()
+    }
+
     /// Returns the lines for which something holds.
     pub(crate) fn lines(&self, holds: impl Fn(&KeyLine) -> bool) -> Vec<Arc<KeyLine>> {
         self.lines.lock().0.values().filter(|line| holds(line)).cloned().collect()
@@ -116,7 +121,7 @@ impl Keys {
     /// Gives letters that have not been run back to their line, if they are for a key whose instance is gone. Returns the others.
     pub(crate) fn take_back(&self, outbox: &Outbox, letters: Vec<Outgoing>, why: &CallError) -> Vec<Outgoing> {
         let service = outbox.line.get().filter(|_| is_gone(why));
-        let Some(line) = service.and_then(|service| self.lines.lock().0.get(&**service).cloned()) else {
+        let Some(line) = service.and_then(|service| self.find_line(service)) else {
             return letters;
         };
         let mut others = Vec::new();
@@ -142,6 +147,11 @@ impl Keys {
         hosted.retain(|_, task| !task.is_closed());
         hosted.insert(fact_key, ask);
         asked
+    }
+
+    /// Returns whether this node hosts a name.
+    pub(crate) fn hosts_any(&self) -> bool {
+        self.hosted.lock().values().any(|task| !task.is_closed())
     }
 
     /// Passes a question to the task of a name. Returns it if there is none.

@@ -1,5 +1,6 @@
 //! An actor for each key: a chat whose rooms number their lines, through joins, drains and failures.
 
+mod backlogs;
 mod instances;
 mod singleton;
 mod ties;
@@ -14,7 +15,10 @@ use std::{
     time::Duration,
 };
 
-use actix::{Actor, ActorContext as _, AsyncContext as _, Context, Handler, Message, ResponseFuture};
+use actix::{
+    Actor, ActorContext as _, ActorFutureExt as _, AsyncContext as _, Context, Handler, Message, ResponseFuture,
+    WrapFuture as _,
+};
 use chinwag::{
     CallError, Down, Draining, ErrorKind, Gid, GroupAddr, NodeHandle, Part, PerKey, Performed, Progress, Remote,
     RemoteAddr, Settings, Term, Tie, TieEnd, Value, takes,
@@ -43,6 +47,8 @@ struct Entries {
     lines: BTreeMap<String, Vec<(usize, u32)>>,
     /// The terms of the instances that run.
     running: BTreeMap<String, Vec<Term>>,
+    /// How many lines each room had when it heard that a session has left.
+    lines_at_leaving: BTreeMap<String, usize>,
     most_at_once: usize,
     starts: usize,
 }
@@ -79,6 +85,7 @@ struct RoomState {
     members: Vec<(RemoteAddr<Session>, TieEnd)>,
     ballast: String,
     paint: Paint,
+    line_time: Duration,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -129,7 +136,10 @@ struct Say(usize, u32);
 impl Handler<Say> for Room {
     type Result = u32;
 
-    fn handle(&mut self, Say(sender, number): Say, _: &mut Context<Room>) -> u32 {
+    fn handle(&mut self, Say(sender, number): Say, context: &mut Context<Room>) -> u32 {
+        if !self.state.line_time.is_zero() {
+            context.wait(sleep(self.state.line_time).into_actor(self));
+        }
         self.journal.lock().lines.entry(self.key.clone()).or_default().push((sender, number));
         self.state.count += 1;
         for (session, _) in &self.state.members {
@@ -150,6 +160,9 @@ enum Order {
     Paint,
     Snapshot,
     Dismiss,
+    /// The room takes this long for each further line.
+    Slow(Duration),
+    StopAfter(Duration),
 }
 
 impl Handler<Order> for Room {
@@ -166,6 +179,8 @@ impl Handler<Order> for Room {
                 drop(serde_json::from_str::<RoomState>(&snapshot).unwrap());
                 drop(Value::from_serialize(&self.state).unwrap());
             }
+            Order::Slow(time) => self.state.line_time = time,
+            Order::StopAfter(time) => context.wait(sleep(time).into_actor(self).map(|(), _, context| context.stop())),
             Order::Dismiss => self.state.members.clear(),
             Order::Grow(bytes) => self.state.ballast = "x".repeat(bytes),
         }
@@ -225,6 +240,9 @@ impl Handler<Left> for Room {
 
     fn handle(&mut self, Left(session): Left, _: &mut Context<Room>) {
         self.state.members.retain(|(member, _)| *member != session);
+        let mut entries = self.journal.lock();
+        let lines = entries.lines.get(&self.key).map_or(0, Vec::len);
+        entries.lines_at_leaving.insert(self.key.clone(), lines);
     }
 }
 
