@@ -44,9 +44,9 @@ pub(crate) struct Swept {
 #[derive(Default)]
 pub(crate) struct Offers {
     offered: RwLock<ByName>,
-    /// The services of the actors without names, by their identities.
-    unnamed: Mutex<BTreeMap<u64, Text>>,
-    /// The methods of such actors, by the type of the code that lists them. Only looked up, so their order has no effect.
+    /// The identities of the actors, each with one of their services.
+    identities: Mutex<BTreeSet<(u64, Text)>>,
+    /// The methods of the actors without names, by the type of the code that lists them. Only looked up, so their order has no effect.
     tables: Mutex<BTreeMap<TypeId, Arc<[Method]>>>,
     has_programs: AtomicBool,
     /// The names that this process has offered, and those that its former process had. Rumors wait long for these.
@@ -61,9 +61,6 @@ impl Owner<Offers> {
 
     /// Adds an actor, in place of one that had its name.
     pub(crate) fn add(&self, offered: Arc<Offered>) {
-        if let Some(identity) = offered.identity {
-            self.unnamed.lock().insert(identity, offered.name.clone());
-        }
         if !is_unnamed(&offered.name) {
             let mut names = self.names_of_process.lock();
             if names.len() >= 2 * MAX_REMEMBERED_NAMES {
@@ -74,7 +71,10 @@ impl Owner<Offers> {
         self.has_programs.fetch_or(offered.is_program, Ordering::Relaxed);
         let replaced = self.write().insert(offered.name.clone(), offered.clone());
         if let Some(replaced) = replaced.filter(|replaced| !Arc::ptr_eq(replaced, &offered)) {
-            replaced.withdraw();
+            self.retire(&replaced);
+        }
+        if let Some(identity) = offered.identity {
+            self.identities.lock().insert((identity, offered.name.clone()));
         }
     }
 
@@ -86,8 +86,12 @@ impl Owner<Offers> {
             offered.shrink_to_fit();
         }
         drop(offered);
+        self.retire(&removed);
+    }
+
+    fn retire(&self, removed: &Offered) {
         if let Some(identity) = removed.identity {
-            self.unnamed.lock().remove(&identity);
+            self.identities.lock().remove(&(identity, removed.name.clone()));
         }
         removed.withdraw();
     }
@@ -128,7 +132,14 @@ impl Offers {
 
     /// Returns the actor without a name that has an identity.
     pub(crate) fn find_unnamed(&self, identity: u64) -> Option<Arc<Offered>> {
-        self.find(self.unnamed.lock().get(&identity)?)
+        self.find(self.services_of(identity).iter().find(|service| is_unnamed(service))?)
+    }
+
+    /// Returns the services that lead to the actor with an identity.
+    pub(crate) fn services_of(&self, identity: u64) -> Vec<Text> {
+        let identities = self.identities.lock();
+        let of_actor = identities.range((identity, Text::default())..).take_while(|(other, _)| *other == identity);
+        of_actor.map(|(_, service)| service.clone()).collect()
     }
 
     /// Returns the methods that some code lists for unnamed actors. Only the first of these has to `make` them.

@@ -13,7 +13,9 @@ use std::{
 };
 
 use chinwag_protocol::sync::{Mutex, MutexGuard};
+use futures_util::future::join_all;
 use tokio::{
+    sync::oneshot,
     task::yield_now,
     time::{Instant, Sleep, sleep},
 };
@@ -22,7 +24,7 @@ use super::{
     inlet::Inlet,
     pace::Pace,
     queue::{Duty, MIN_CROSSING, StepState, Stepped, ThreadQueue},
-    step::{Aftermath, Batch, Role, Step},
+    step::{Aftermath, Batch, Rest, Role, Step},
 };
 use crate::{
     runtime::thread::{Thread, ThreadName},
@@ -167,6 +169,19 @@ impl Queues {
         }
     }
 
+    /// Waits until all messages that are in a queue now are in their mailboxes.
+    pub(crate) async fn until_passed(&self) {
+        let mut queues = Vec::from_iter(self.of_others().values().cloned());
+        queues.push(self.of_node.clone());
+        let mut marks = Vec::new();
+        for queue in queues.iter().filter(|queue| !queue.is_idle()) {
+            let (_passed, mark) = oneshot::channel();
+            self.add(queue, Box::new(QueueMark { _passed }), 1);
+            marks.push(mark);
+        }
+        join_all(marks).await;
+    }
+
     /// Takes a step in place of a queue's loop, and returns the number of its messages.
     fn stand_in(&self, queue: &ThreadQueue, mut progress: MutexGuard<'_, StepState>, most: usize, until: u64) -> usize {
         let stepped = self.with_reader(|| queue.step(&mut progress, Role::StandIn, most, until));
@@ -203,6 +218,17 @@ impl Queues {
     /// Returns the task that looks after the queues of other threads. All queues end when it is dropped.
     pub(crate) fn oversee(self: &Arc<Queues>) -> impl Future<Output = ()> + use<> {
         Overseer { queues: self.clone(), watched: Vec::new(), timer: None }.run()
+    }
+}
+
+/// A place in a queue. It is dropped once all earlier batches have left.
+struct QueueMark {
+    _passed: oneshot::Sender<()>,
+}
+
+impl Batch for QueueMark {
+    fn begin(&mut self, _: &mut Step<'_>) -> Rest {
+        Rest::Nothing
     }
 }
 

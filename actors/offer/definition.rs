@@ -441,7 +441,10 @@ impl<I: Instance> From<Offer<I>> for AnyOffer {
         let start = move |scope: &Scope, service: &Text| {
             let (instance, close) = start(scope, service, supervision);
             let made = methods.iter().map(|(name, make)| make(scope, name)).collect();
-            (Arc::new(Offered::new(service.clone(), Box::new(Erased(instance)), made)), close)
+            let identity = instance.identity();
+            let mut offered = Offered::new(service.clone(), Box::new(Erased(instance)), made);
+            offered.identity = identity;
+            (Arc::new(offered), close)
         };
         AnyOffer { name, gid, each_group, trait_key: None, methods: names, start: Arc::new(start) }
     }

@@ -37,6 +37,7 @@ mod heritage;
 mod idempotent;
 mod keeper;
 mod keys;
+mod listener;
 mod method;
 mod monitor;
 mod one_member;

@@ -21,6 +21,7 @@ use tokio::sync::oneshot;
 use super::{
     address::RemoteRecipient,
     endpoint::{Destination, Endpoint},
+    listener::Listener,
     receiver::RemoteMessage,
 };
 use crate::{
@@ -66,6 +67,9 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     ///
     /// A member tells its monitors, which do not poll while they wait. The membership decides whether a member is gone. Any other node
     /// is asked once a second, tells of no restarts, and is gone once it has left several questions in a row unanswered.
+    ///
+    /// The future ends after the one-way messages that the actor's node had sent here are in their mailboxes. It does not wait for an actor
+    /// with a backlog, unless that is the key whose code calls this. Pass the result to an actor as a message, so that it keeps this order.
     ///
     /// actix does not report that an actor has stopped. A node notices it at once if it has [created](super::Offer::supervised) the actor,
     /// and otherwise within a second.
@@ -128,45 +132,78 @@ impl Endpoint {
     }
 
     pub(super) fn monitor(&self) -> impl Future<Output = Down> + Send + use<> {
+        let listener = Listener::current(None);
+        let end = self.until_down();
+        async move { end.await.after_messages_to(listener).await }
+    }
+
+    /// Monitors the actor from now on, and ends as soon as this node knows. The actor's last messages may still be under way then.
+    pub(super) fn until_down(&self) -> BoxFuture<'static, ActorEnd> {
         match (self.caller(), &self.to.key) {
             (Ok(caller), Some(key)) => monitor_key(caller.clone(), key.clone()),
-            (Ok(caller), None) => Watch::new(caller.clone(), self.resolved().to.clone()).until_down().boxed(),
-            (Err(_), _) => ready(Down::Absent).boxed(),
+            (Ok(caller), None) => {
+                let actor = Some(self.clone());
+                let watch = Watch::new(caller.clone(), self.resolved().to.clone());
+                watch.until_down().map(|why| ActorEnd { why, actor }).boxed()
+            }
+            (Err(_), _) => ready(ActorEnd { why: Down::Absent, actor: None }).boxed(),
         }
     }
 }
 
+/// The end of a monitored actor.
+#[derive(Clone)]
+pub(super) struct ActorEnd {
+    pub why: Down,
+    /// The address of the actor, or of the last instance of a key, if it had one.
+    pub actor: Option<Endpoint>,
+}
+
+impl ActorEnd {
+    /// Returns why the actor has ended, once a listener has its last messages.
+    pub(super) async fn after_messages_to(self, listener: Listener) -> Down {
+        if let Some(actor) = &self.actor {
+            let (held, released) = oneshot::channel::<()>();
+            listener.hold(actor, held);
+            // the error says that it was dropped
+            let _ = released.await;
+        }
+        self.why
+    }
+}
+
 /// Monitors the state of a key, from now on. The node's thread follows it from instance to instance.
-fn monitor_key(caller: Caller, key: Arc<KeyAddress>) -> BoxFuture<'static, Down> {
+fn monitor_key(caller: Caller, key: Arc<KeyAddress>) -> BoxFuture<'static, ActorEnd> {
     let (mut tell, told) = oneshot::channel();
     let wiring = caller.wiring().clone();
     let following = async move {
         tokio::select! {
             biased;
             () = tell.closed() => {}
-            why = Box::pin(follow_state(&caller, &key)) => drop(tell.send(why)),
+            end = Box::pin(follow_state(&caller, &key)) => drop(tell.send(end)),
         }
     };
     // a node that has ended drops the sender
     let _ = begin_tending(&wiring).and_then(|()| wiring.post(Box::pin(following)));
-    told.map(|why| why.unwrap_or(Down::NodeGone)).boxed()
+    told.map(|end| end.unwrap_or(ActorEnd { why: Down::NodeGone, actor: None })).boxed()
 }
 
 /// Waits until the state that a key has now has ended or is lost.
-async fn follow_state(caller: &Caller, key: &KeyAddress) -> Down {
+async fn follow_state(caller: &Caller, key: &KeyAddress) -> ActorEnd {
     let wiring = caller.wiring();
-    let Ok(Some(mut instance)) = locate(wiring, &key.name, key.may_start).await else { return Down::Absent };
+    let Ok(Some(mut instance)) = locate(wiring, &key.name, key.may_start).await else {
+        return ActorEnd { why: Down::Absent, actor: None };
+    };
     loop {
         let Target { node, key: name, .. } = &*instance.target;
-        let address = Endpoint::new(Some(caller.clone()), node, name.actor.clone(), Text::default());
-        let why = Watch::new(caller.clone(), address.to).until_down().await;
-        if why == Down::Stopped {
-            return why;
+        let end = Endpoint::new(Some(caller.clone()), node, name.actor.clone(), Text::default()).until_down().await;
+        if end.why == Down::Stopped {
+            return end;
         }
         let may_start = false;
         match locate(wiring, &key.name, may_start).await {
             Ok(Some(next)) if next.birth == instance.birth => instance = next,
-            _ => return why,
+            _ => return end,
         }
     }
 }

@@ -335,6 +335,10 @@ impl<A: Actor> Instance for Created<A> {
         !self.actor.has_ended()
     }
 
+    fn identity(&self) -> Option<u64> {
+        self.actor.identity()
+    }
+
     fn finish(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         let Created { actor, work, answering_time } = self.clone();
         Box::pin(async move {

@@ -8,18 +8,20 @@
 //! has been read        attach(its address) ->   monitors it
 //! has left             detach(its address) ->   waits for the next one
 //! ```
+//!
+//! An end is broken as soon as its node knows that. Each [listener](super::listener) hears of it after the other node's earlier messages.
 
 use std::{
     collections::BTreeMap,
     fmt,
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
-use actix::{Message, Recipient};
+use actix::{Message, Recipient, WeakRecipient};
 use chinwag_protocol::{
     call::{Answer, Call, CallError, ErrorKind},
     identity::Gid,
@@ -28,7 +30,7 @@ use chinwag_protocol::{
     value::{Text, Value},
 };
 use futures_util::{
-    FutureExt as _, StreamExt as _,
+    StreamExt as _,
     future::{AbortHandle, abortable},
     stream::FuturesUnordered,
 };
@@ -38,13 +40,14 @@ use tokio::{
     time::sleep_until,
 };
 
-use super::endpoint::Endpoint;
+use super::{endpoint::Endpoint, listener::Listener, monitor::ActorEnd};
 use crate::{
     cluster::offered::{Method, Offered, Performer},
     handle::NodeHandle,
     request::{Request, Response},
     runtime::{
         departure::is_departing,
+        mailbox_identity::mailbox_of,
         turn::{hold_instance, is_moving},
         work::WorkToken,
     },
@@ -114,27 +117,46 @@ struct Side {
 
 #[derive(Default)]
 struct Fate {
-    broken: Option<Down>,
-    listeners: Vec<Box<dyn FnOnce(Down) + Send>>,
-    /// Keeps the key that listens from counting as idle.
-    hold: Option<WorkToken>,
+    broken: Option<Box<ActorEnd>>,
+    listeners: Vec<Box<dyn FnOnce(ActorEnd) + Send>>,
 }
 
 /// Breaks the tie at one end when it is dropped, as it is with its node.
 struct Breaker {
-    fate: Arc<Mutex<Fate>>,
-    why: Down,
+    fate: Weak<Mutex<Fate>>,
+    /// The end of the other side.
+    end: ActorEnd,
 }
 
 impl Drop for Breaker {
     fn drop(&mut self) {
-        let mut fate = self.fate.lock();
-        fate.broken = Some(self.why);
-        fate.hold = None;
-        let listeners = std::mem::take(&mut fate.listeners);
-        drop(fate);
+        let Some(fate) = self.fate.upgrade() else { return };
+        let listeners = {
+            let mut fate = fate.lock();
+            fate.broken = Some(Box::new(self.end.clone()));
+            std::mem::take(&mut fate.listeners)
+        };
         for listener in listeners {
-            listener(self.why);
+            listener(self.end.clone());
+        }
+    }
+}
+
+/// Sends the message of `when_broken` when it is dropped, unless its end has been dropped before.
+struct BreakMessage<M: Message<Result: Send> + Send + 'static> {
+    fate: Weak<Mutex<Fate>>,
+    message: Mutex<Option<(WeakRecipient<M>, M)>>,
+    /// Keeps the key that listens from counting as idle.
+    _hold: Option<WorkToken>,
+}
+
+impl<M: Message<Result: Send> + Send + 'static> Drop for BreakMessage<M> {
+    fn drop(&mut self) {
+        if self.fate.upgrade().is_some_and(|fate| fate.lock().broken.is_some())
+            && let Some((actor, message)) = self.message.lock().take()
+            && let Some(actor) = actor.upgrade()
+        {
+            actor.do_send(message);
         }
     }
 }
@@ -142,34 +164,45 @@ impl Drop for Breaker {
 type Released = oneshot::Receiver<Option<WorkToken>>;
 
 impl Side {
-    fn new() -> (Side, Breaker, Released) {
+    /// Creates one side of a tie. `other` is the address of the other side, if that is known.
+    fn new(other: Option<Endpoint>) -> (Side, Breaker, Released) {
         let fate = Arc::<Mutex<Fate>>::default();
         let (release, released) = oneshot::channel();
-        (Side { fate: fate.clone(), release: Some(release) }, Breaker { fate, why: Down::NodeGone }, released)
+        let breaker = Breaker { fate: Arc::downgrade(&fate), end: ActorEnd { why: Down::NodeGone, actor: other } };
+        (Side { fate, release: Some(release) }, breaker, released)
     }
 
-    fn listen(&self, listener: impl FnOnce(Down) + Send + 'static) {
+    fn listen(&self, listener: impl FnOnce(ActorEnd) + Send + 'static) {
         let mut fate = self.fate.lock();
-        if let Some(why) = fate.broken {
+        if let Some(end) = fate.broken.clone() {
             drop(fate);
-            return listener(why);
+            return listener(*end);
         }
         fate.listeners.push(Box::new(listener));
-        fate.hold = hold_instance().or_else(|| fate.hold.take());
     }
 
     fn broken(&self) -> impl Future<Output = Down> + Send + use<> {
+        let listener = Listener::current(None);
+        let hold = hold_instance();
         let (tell, told) = oneshot::channel();
         // an error means that the future has been dropped
-        self.listen(move |why| _ = tell.send(why));
-        told.map(|why| why.unwrap_or(Down::Withdrawn))
+        self.listen(move |end| drop(tell.send((end, hold))));
+        async move {
+            let Ok((end, _hold)) = told.await else { return Down::Withdrawn };
+            end.after_messages_to(listener).await
+        }
     }
 
     fn when_broken<M: Message<Result: Send> + Send + 'static>(&self, actor: &Recipient<M>, message: M) {
-        let actor = actor.downgrade();
-        self.listen(move |_| {
-            if let Some(actor) = actor.upgrade() {
-                actor.do_send(message);
+        let listener = Listener::current(mailbox_of(actor));
+        let message = BreakMessage {
+            fate: Arc::downgrade(&self.fate),
+            message: Mutex::new(Some((actor.downgrade(), message))),
+            _hold: hold_instance(),
+        };
+        self.listen(move |end| {
+            if let Some(other) = &end.actor {
+                listener.hold(other, message);
             }
         });
     }
@@ -188,16 +221,19 @@ impl Drop for Side {
 
 impl Tie {
     /// Sends a message to an actor of this program when the tie breaks, unless this end has been dropped. It keeps no actor alive.
+    ///
+    /// The message comes after the one-way messages that the node of the other end had sent to that actor before.
     pub fn when_broken<M: Message<Result: Send> + Send + 'static>(&self, actor: impl Into<Recipient<M>>, message: M) {
         self.0.when_broken(&actor.into(), message);
     }
 
-    /// Waits until the tie breaks, and returns why. That is [`Down::Withdrawn`] if this end has been dropped.
+    /// Waits until the tie breaks, and returns why. That is [`Down::Withdrawn`] if this end has been dropped. The future has the
+    /// order of a [monitor](super::RemoteRecipient::monitor).
     pub fn broken(&self) -> impl Future<Output = Down> + Send + use<> {
         self.0.broken()
     }
 
-    /// Returns whether this end knows that the tie is broken.
+    /// Returns whether this end knows that the tie is broken. Earlier messages of the other end may still be under way.
     pub fn is_broken(&self) -> bool {
         self.0.is_broken()
     }
@@ -215,17 +251,19 @@ impl TieEnd {
         self.0.side.broken()
     }
 
-    /// Returns whether this end knows that the tie is broken.
+    /// Returns whether this end knows that the tie is broken. Earlier messages of the other end may still be under way.
     pub fn is_broken(&self) -> bool {
         self.0.side.is_broken()
     }
 }
 
 impl EndCopy {
-    /// Creates an end on the node that `other` is bound to. Without such a node, the end is broken.
+    /// Creates an end on the node that `other` is bound to. Without such a node or a service, the end is broken.
     fn new(other: Endpoint, source: EndSource) -> EndCopy {
-        let (side, breaker, released) = Side::new();
-        if let Ok(caller) = other.caller() {
+        let (side, breaker, released) = Side::new(Some(other.clone()));
+        if let Ok(caller) = other.caller()
+            && !other.to.service().is_empty()
+        {
             let wiring = caller.wiring().clone();
             // a node that has ended drops the breaker
             let _ = caller.wiring().post(Box::pin(travel(wiring, other.clone(), source, breaker, released)));
@@ -252,9 +290,14 @@ impl Serialize for TieEnd {
         if is_departing() && !is_moving() {
             self.0.has_left.store(true, Ordering::Relaxed);
         }
-        // a broken end must not attach again before the other one has heard of that
-        let travels = (is_departing() || is_moving()) && !self.is_broken();
-        travels.then_some(&self.0.other).serialize(serializer)
+        let other = &self.0.other;
+        let written = match (is_departing() || is_moving(), self.is_broken()) {
+            (false, _) => None,
+            (true, false) => Some(other.clone()),
+            // A broken end must not attach again before the other one has heard of that. Its listeners still need the other node.
+            (true, true) => Some(Endpoint::new(None, other.to.node(), Text::default(), Text::default())),
+        };
+        written.serialize(serializer)
     }
 }
 
@@ -262,6 +305,9 @@ impl<'de> Deserialize<'de> for TieEnd {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TieEnd, D::Error> {
         let other = Option::deserialize(deserializer)?.unwrap_or_else(Endpoint::of_nobody);
         let name = other.to.service().clone();
+        if name.is_empty() {
+            return Ok(TieEnd(Arc::new(EndCopy::new(other, EndSource::Read))));
+        }
         Ok(TieEnd(read_once(&name, || EndCopy::new(other, EndSource::Read))))
     }
 }
@@ -284,7 +330,7 @@ impl NodeHandle {
     pub fn tie(&self) -> (Tie, TieEnd) {
         let wiring = self.caller().wiring();
         let name = wiring.draw_name();
-        let (side, breaker, released) = Side::new();
+        let (side, breaker, released) = Side::new(None);
         // a node that has ended drops the breaker
         let _ = wiring.post(Box::pin(stay(wiring.clone(), name.clone(), breaker, released)));
         let stays = Endpoint::new(Some(Caller::new(wiring.clone())), &wiring.me, name, Text::default());
@@ -304,13 +350,13 @@ async fn stay(wiring: Arc<NodeWiring>, name: Text, mut breaker: Breaker, mut rel
     let methods =
         vec![method(&wiring, "attach", News::Attach, tell.clone()), method(&wiring, "detach", News::Detach, tell)];
     if publish(&wiring, &name, methods).await.is_err() {
-        breaker.why = Down::Absent;
+        breaker.end.why = Down::Absent;
         return;
     }
     let mut copies = BTreeMap::<Text, AbortHandle>::new();
     let mut monitors = FuturesUnordered::new();
     let mut due = wiring.time.clock.after(TRAVEL_TIME);
-    breaker.why = loop {
+    let why = loop {
         tokio::select! {
             biased;
             _ = &mut released => break Down::Withdrawn,
@@ -318,7 +364,7 @@ async fn stay(wiring: Arc<NodeWiring>, name: Text, mut breaker: Breaker, mut rel
                 News::Attach(_) if copies.len() == MAX_COPIES => break Down::Absent,
                 News::Attach(copy) => {
                     copies.entry(copy.to.service().clone()).or_insert_with(|| {
-                        let (monitor, handle) = abortable(copy.monitor());
+                        let (monitor, handle) = abortable(copy.until_down());
                         monitors.push(monitor);
                         handle
                     });
@@ -330,10 +376,14 @@ async fn stay(wiring: Arc<NodeWiring>, name: Text, mut breaker: Breaker, mut rel
                     due = wiring.time.clock.after(TRAVEL_TIME);
                 }
             },
-            Some(ended) = monitors.next() => if let Ok(why) = ended { break why },
+            Some(ended) = monitors.next() => if let Ok(end) = ended {
+                breaker.end.actor = end.actor;
+                break end.why;
+            },
             () = sleep_until(due), if copies.is_empty() => break Down::Absent,
         }
     };
+    breaker.end.why = why;
     drop(breaker);
     remove(&wiring, name).await;
 }
@@ -377,7 +427,7 @@ async fn travel(
     let own = Endpoint::new(None, &wiring.me, name.clone(), Text::default());
     // The other end breaks if it does not find this one.
     let is_published = !is_given_up && publish(&wiring, &name, Vec::new()).await.is_ok();
-    breaker.why = match tell(&wiring, &other, "attach", &own).await {
+    breaker.end.why = match tell(&wiring, &other, "attach", &own).await {
         Err(why) => why,
         Ok(()) if !is_published => Down::Absent,
         Ok(()) => tokio::select! {
@@ -389,7 +439,7 @@ async fn travel(
                 }
                 Down::Withdrawn
             }
-            why = other.monitor() => why,
+            end = other.until_down() => end.why,
         },
     };
     drop(breaker);

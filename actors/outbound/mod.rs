@@ -1,6 +1,7 @@
 //! Calls on other nodes.
 
 pub(crate) mod arguments;
+pub(crate) mod arrivals;
 pub(crate) mod attempts;
 mod balancer;
 pub(crate) mod bundling;

@@ -187,7 +187,7 @@ async fn next_restart(events: &mut Option<Events>) -> Nid {
     pending().await
 }
 
-fn address_of(wiring: &NodeWiring, member: &Nid) -> Option<NodeAddr> {
+pub(crate) fn address_of(wiring: &NodeWiring, member: &Nid) -> Option<NodeAddr> {
     let views = wiring.cluster.views.borrow();
     Some(views.entry(&Gid::all()).ok()?.members.by_nid(member)?.node.bare())
 }

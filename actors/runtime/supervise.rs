@@ -145,6 +145,11 @@ impl<A: Actor> Supervised<A> {
         }))
     }
 
+    /// Returns what all addresses of the actor have in common, once it has been started.
+    pub(crate) fn identity(&self) -> Option<u64> {
+        mailbox_of(&self.instance()?.addr)
+    }
+
     /// The address of an actor that its first message starts. Only the node's own thread can start actors, so
     /// `start` asks that thread.
     pub(crate) fn on_demand(name: impl Into<Arc<str>>, start: StartOnDemand) -> Supervised<A> {
@@ -341,7 +346,7 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
 
     fn report(&self, why: Down) {
         if let Some(observer) = &self.0.observer {
-            let identity = self.instance().and_then(|instance| mailbox_of(&instance.addr));
+            let identity = self.identity();
             (observer.report)(why, identity);
         }
     }

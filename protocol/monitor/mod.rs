@@ -13,6 +13,7 @@
 //! The fact travels as every other, so a monitor makes no request while it waits. A monitor that is further behind than the fact reaches
 //! asks the node.
 
+pub mod barrier;
 pub mod registry;
 
 use std::collections::VecDeque;

@@ -450,6 +450,12 @@ pub(super) const CLIENTS: &[Check] = &[
         find: rooms::disordered_lines,
     },
     Check {
+        name: "a tie breaks after the last lines of its client",
+        applies: |scenario| scenario.has_client(|what| what == Operation::Chat),
+        is_final: true,
+        find: rooms::early_breaks,
+    },
+    Check {
         name: "each line for a key has run, or was reported",
         applies: |scenario| scenario.has_client(|what| what == Operation::Chat),
         is_final: false,

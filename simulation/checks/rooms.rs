@@ -40,6 +40,24 @@ pub(super) fn disordered_lines<'a>(net: &'a Net, history: &'a History) -> CheckF
     })))
 }
 
+/// A room hears of a dropped tie after the one-way lines of its client, unless a live node can have been declared failed.
+pub(super) fn early_breaks<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
+    let rooms = net.state::<Rooms>();
+    let records = rooms.lock();
+    Box::pin(ready(history.journal.borrow().of(Operation::Chat).find_map(|entry| {
+        let mut breaks = records.handled_before_break.iter().filter(|((operation, _), _)| *operation == entry.number);
+        breaks.find_map(|(visit @ (_, key), before)| {
+            let accepted = records.accepted.get(visit)?;
+            let late = records.handled.get(visit)?[*before..].iter().find(|number| accepted.contains(number))?;
+            let margin = SPREAD + history.trips();
+            let since = entry.start.saturating_sub(margin);
+            let were_apart = net.timeline().faults(since, entry.end.saturating_add(margin)).any(separates);
+            (!history.exempts(Exemption::OverlapDuringFault, were_apart))
+                .then(|| format!("room {key} has run line {late} of {entry} after the break of its tie"))
+        })
+    })))
+}
+
 /// Each line that was accepted has run, is counted, or has ended with a process that had it.
 pub(super) fn unreported_losses<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     let mut counters = Counters::of(net, history);

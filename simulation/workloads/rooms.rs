@@ -1,4 +1,4 @@
-//! Rooms with an actor for each key, which all nodes host. Clients say numbered lines in them, and stop some.
+//! Rooms with an actor for each key, which all nodes host. Clients say numbered lines in them, and stop some. They are tied to some.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,7 +7,10 @@ use std::{
 };
 
 use actix::{Actor, ActorContext as _, AsyncContext as _, Context, Handler, Message, WrapFuture as _};
-use chinwag_actors::{offer::RemoteAddr, takes};
+use chinwag_actors::{
+    offer::{RemoteAddr, Tie, TieEnd},
+    takes,
+};
 use chinwag_protocol::{
     call::CallError,
     link::shared::MAX_SHARED_BYTES,
@@ -31,6 +34,9 @@ const ROOMS: u64 = 4 << 32;
 const ACTOR: &str = "rooms";
 
 const KEYS: usize = 8;
+
+/// How many of the rooms a client ties itself to. The others can become idle.
+const TIED_KEYS: usize = 3;
 
 /// How often a client goes through the rooms, and the longest pause after each time, in milliseconds.
 const ROUNDS: usize = 40;
@@ -58,6 +64,10 @@ pub(crate) struct RoomRecords {
     pub accepted: BTreeMap<Visit, BTreeSet<u32>>,
     /// All lines that have run, in that order.
     pub handled: BTreeMap<Visit, Vec<u32>>,
+    /// The clients that have dropped their ties, while their nodes served.
+    untied: BTreeSet<Visit>,
+    /// How many lines of such a client had run when its room heard of the break.
+    pub handled_before_break: BTreeMap<Visit, usize>,
 }
 
 impl Rooms {
@@ -75,6 +85,15 @@ struct Line {
     padding: String,
 }
 
+/// Ties the client with this operation to a room.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+struct Enter(usize, TieEnd);
+
+#[derive(Message)]
+#[rtype(result = "()")]
+struct Untied(usize);
+
 /// What a room does after a line.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 enum Effect {
@@ -88,11 +107,18 @@ struct Room {
     key: String,
     /// Its place among the instances of its key.
     index: usize,
+    ties: BTreeMap<usize, TieEnd>,
 }
-takes!(Room: Line = "line");
+takes!(Room: Line = "line", Enter = "enter");
 
 impl Actor for Room {
     type Context = Context<Room>;
+
+    fn started(&mut self, context: &mut Context<Room>) {
+        for (operation, end) in &self.ties {
+            end.when_broken(context.address(), Untied(*operation));
+        }
+    }
 
     fn stopped(&mut self, _: &mut Context<Room>) {
         if let Some(tenures) = self.rooms.lock().tenures.get_mut(&self.key) {
@@ -114,6 +140,29 @@ impl Handler<Line> for Room {
     }
 }
 
+impl Handler<Enter> for Room {
+    type Result = ();
+
+    fn handle(&mut self, Enter(operation, end): Enter, context: &mut Context<Room>) {
+        end.when_broken(context.address(), Untied(operation));
+        self.ties.insert(operation, end);
+    }
+}
+
+impl Handler<Untied> for Room {
+    type Result = ();
+
+    fn handle(&mut self, Untied(operation): Untied, _: &mut Context<Room>) {
+        self.ties.remove(&operation);
+        let visit = (operation, self.key.clone());
+        let mut records = self.rooms.lock();
+        if records.untied.contains(&visit) {
+            let handled = records.handled.get(&visit).map_or(0, Vec::len);
+            records.handled_before_break.entry(visit).or_insert(handled);
+        }
+    }
+}
+
 /// Makes a node that has started a host.
 pub(crate) async fn start(net: Net, node: usize) {
     let rooms = Rooms::clone(&net.state());
@@ -122,11 +171,12 @@ pub(crate) async fn start(net: Net, node: usize) {
         let mut records = rooms.lock();
         let tenures = records.tenures.entry(key.clone()).or_default();
         tenures.push(Tenure { process, term, from: Moment::elapsed(), to: Duration::MAX });
-        Room { rooms: rooms.clone(), key, index: tenures.len() - 1 }
+        Room { rooms: rooms.clone(), key, index: tenures.len() - 1, ties: BTreeMap::new() }
     };
     let hosted = net.node(node).group(net.group()).per_key(ACTOR, make.clone()).takes_all().idle_after(IDLE_TIME);
+    let restore = move |key, term, ties| Room { ties, ..make(key, term) };
     // an error means that the node stops, or is not in the group
-    let _ = hosted.moves_state(|_| (), move |key, term, ()| make(key, term)).start().await;
+    let _ = hosted.moves_state(|room| std::mem::take(&mut room.ties), restore).start().await;
 }
 
 /// A client's end of one room.
@@ -153,6 +203,13 @@ impl RoomVisitor {
     fn do_send(&mut self, effect: Effect, length: usize) {
         let line = self.line(effect, length);
         self.note(self.address.do_send(line));
+    }
+
+    fn enter(&self, net: &Net, node: usize) -> Tie {
+        let (tie, end) = net.node(node).tie();
+        // the tie breaks if the node refuses this
+        let _ = self.address.do_send(Enter(self.visit.0, end));
+        tie
     }
 
     /// Says a few lines, or none.
@@ -196,10 +253,19 @@ pub(crate) async fn chat(net: &Net, (node, _): ProcessId, operation: usize) {
     };
     let mut visitors = Vec::from_iter((0..KEYS).map(|key| visitor(key.to_string())));
     let mut rng = generator(net.0.seed, ROOMS + operation as u64, 0);
+    let ties = Vec::from_iter(visitors[..TIED_KEYS].iter().map(|visitor| visitor.enter(net, node)));
     for _ in 0..ROUNDS {
+        sleep(Duration::from_millis(rng.random_range(0..=MAX_PAUSE))).await;
         for visitor in &mut visitors {
             visitor.speak(&mut rng).await;
         }
-        sleep(Duration::from_millis(rng.random_range(0..=MAX_PAUSE))).await;
+    }
+    for (visitor, tie) in visitors.iter_mut().zip(ties) {
+        for _ in 0..pick(&[1, 20, BURST], &mut rng) {
+            visitor.do_send(Effect::None, 0);
+        }
+        if !tie.is_broken() && net.timeline().serves(node) {
+            visitor.rooms.lock().untied.insert(visitor.visit.clone());
+        }
     }
 }

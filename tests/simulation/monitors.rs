@@ -136,6 +136,7 @@ fn the_end_of_unnamed_actors_wakes_no_other_monitor_and_reaches_no_other_node() 
             assert!((1..10).contains(&before.0), "{before:?}");
 
             net.advance(10 * SECOND).await;
+            assert_eq!((questions(&net).await, wakes.get()), before);
             for guest in &guests {
                 guest.do_send(Order::Stop).unwrap();
             }
@@ -143,7 +144,9 @@ fn the_end_of_unnamed_actors_wakes_no_other_monitor_and_reaches_no_other_node() 
                 assert_eq!(down.unwrap(), Down::Stopped);
             }
             net.advance(3 * SECOND).await;
-            assert_eq!((questions(&net).await, wakes.get()), before);
+            assert_eq!(wakes.get(), before.1);
+            // the monitors that end together share their barriers
+            assert!((1..5).contains(&(questions(&net).await - before.0)));
             assert!((1..5).contains(&calls_of(&net.node(1), &[("comm", "down")]).await));
             assert_eq!(calls_of(&net.node(2), &[("comm", "down")]).await, 0);
             assert_eq!(registrations(&net).await, staying);

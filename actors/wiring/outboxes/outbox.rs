@@ -105,6 +105,11 @@ impl Outbox {
         self.lock().iter_mut().filter_map(Queue::watch).collect()
     }
 
+    /// Returns whether calls wait because as many as may be are under way.
+    pub(crate) fn has_calls_beyond_bound(&self) -> bool {
+        self.lock().iter().any(|queue| queue.calls_waiting() > 0 && queue.calls_under_way() >= self.bounds.under_way)
+    }
+
     pub(crate) fn is_idle(&self) -> bool {
         self.lock().iter().all(Queue::is_idle)
     }

@@ -78,10 +78,14 @@ impl Outboxes {
         boxes.entry(key.clone()).or_insert(outbox).clone()
     }
 
+    /// Returns the outbox of an actor, if it has one.
+    pub(crate) fn find(&self, key: &Key) -> Option<Arc<Outbox>> {
+        self.lock().by_key.get(key).cloned()
+    }
+
     /// Closes the addresses of an actor, if there are any.
     pub(crate) fn close(&self, key: &Key) {
-        let outbox = self.lock().by_key.get(key).cloned();
-        if let Some(outbox) = outbox {
+        if let Some(outbox) = self.find(key) {
             outbox.closing.close();
         }
     }
