@@ -48,7 +48,7 @@ use tokio::{
 
 use crate::{
     files::raise_file_limit,
-    heritage::Heritage,
+    inherited::InheritedSettings,
     keys::{Inherited, Keys},
     output::Output,
     program::Program,
@@ -138,7 +138,7 @@ pub(crate) struct Children {
     pub on_exit: Option<OnChildExit>,
     pub running: RunningChildren,
     pub keys: Option<Arc<Keys>>,
-    pub heritage: Heritage,
+    pub inherited: InheritedSettings,
 }
 
 impl Children {
@@ -151,7 +151,7 @@ impl Children {
         launcher.grandchildren = grandchildren;
         launcher.running = self.running;
         launcher.keys = self.keys;
-        launcher.heritage = self.heritage;
+        launcher.inherited = self.inherited;
         if let Some(output) = self.output {
             launcher = launcher.output(output);
         }
@@ -177,7 +177,7 @@ pub(crate) struct ChildLauncher {
     on_exit: OnExit,
     running: RunningChildren,
     keys: Option<Arc<Keys>>,
-    heritage: Heritage,
+    inherited: InheritedSettings,
 }
 
 impl fmt::Debug for ChildLauncher {
@@ -197,7 +197,7 @@ impl ChildLauncher {
             log::log!(target: "chinwag::node", level, "{exit}");
         });
         let output = Output::stderr();
-        let heritage = Heritage::default();
+        let inherited = InheritedSettings::default();
         let running = RunningChildren::default();
         ChildLauncher {
             program,
@@ -208,7 +208,7 @@ impl ChildLauncher {
             on_exit,
             running,
             keys: None,
-            heritage,
+            inherited,
         }
     }
 
@@ -240,7 +240,7 @@ impl ChildLauncher {
 impl Launcher for ChildLauncher {
     fn launch(&self, config: &Value) -> Result<Launched, CallError> {
         let mut config = config.clone();
-        for (key, value) in self.heritage.keys.iter() {
+        for (key, value) in self.inherited.keys.iter() {
             if let Value::Object(config) = &mut config
                 && !config.contains_key(key)
             {
@@ -265,13 +265,13 @@ impl Launcher for ChildLauncher {
         if let Some(store) = &self.store {
             command.arg("--store").arg(store);
         }
-        command.args(&self.heritage.arguments);
+        command.args(&self.inherited.arguments);
         // children inherit neither this node's other settings nor its service manager's socket
         let is_own = |name: &OsString| name.as_encoded_bytes().starts_with(VARIABLE_PREFIX) || name == "NOTIFY_SOCKET";
         for (name, _) in env::vars_os().filter(|(name, _)| is_own(name)) {
             command.env_remove(name);
         }
-        command.envs(self.heritage.variables.iter().cloned());
+        command.envs(self.inherited.variables.iter().cloned());
         // a secret is neither in an argument nor in the environment, which other users can read
         let secret = match self.keys.as_ref().map(|keys| keys.inherited()) {
             None => None,

@@ -177,8 +177,8 @@ mod guest;
 #[cfg(windows)]
 mod handles;
 mod heap;
-mod heritage;
 mod http;
+mod inherited;
 mod keyring;
 mod keys;
 mod launcher;

@@ -104,7 +104,7 @@ impl Setup {
     pub(crate) fn open_tls(&mut self) -> Result<Option<Tls>, StartError> {
         #[cfg(feature = "tls")]
         if let Some(files) = &self.config.tls {
-            self.children.heritage.arguments.extend(files.arguments());
+            self.children.inherited.arguments.extend(files.arguments());
             return Ok(Some(Tls::open(files)?));
         }
         Ok(None)
@@ -124,7 +124,7 @@ impl Setup {
         let admitted = config.admit.iter().map(IpAddr::to_canonical).collect();
         let remote = config.remote_rights();
         self.children.keys = keys.clone();
-        self.children.heritage.add(config);
+        self.children.inherited.add(config);
         if let Some(keys) = &keys {
             self.services.push(keyring::service(keys.clone()));
         }

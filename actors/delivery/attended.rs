@@ -15,7 +15,7 @@ use super::{
     letters::{LetterBatch, LetterPart},
     queue::MIN_CROSSING,
     queues::Queues,
-    step::Aftermath,
+    step::DeferredWork,
 };
 use crate::request::letters::{EndedMessages, Letters, Outcomes};
 
@@ -45,7 +45,7 @@ pub(crate) fn deliver_letters(
         clock: letters.clock,
         completion: line.clone(),
     };
-    let mut aftermath = Aftermath::default();
+    let mut deferred = DeferredWork::default();
     let crossing = match queue {
         Some(queue) => {
             queues.add(&queue, Box::new(batch), indices.len());
@@ -53,11 +53,11 @@ pub(crate) fn deliver_letters(
             Some(poll_fn(move |task| line.poll_passed(task)).map(move |()| indices.end).boxed_local())
         }
         None => {
-            aftermath = queues.begin_here(&mut batch, indices.len());
+            deferred = queues.begin_here(&mut batch, indices.len());
             None
         }
     };
-    let mut awaited = AwaitedLetters { line, aftermath };
+    let mut awaited = AwaitedLetters { line, deferred };
     Outcomes { crossing, poll: Box::new(move |task, ended| awaited.poll_ended(task, ended)) }
 }
 
@@ -117,13 +117,13 @@ impl Completion for AttendingLine {
 struct AwaitedLetters {
     line: Arc<AttendingLine>,
     /// The letters for an actor of the node's thread, until the line first looks.
-    aftermath: Aftermath,
+    deferred: DeferredWork,
 }
 
 impl AwaitedLetters {
     fn poll_ended(&mut self, task: &mut Context<'_>, ended: &mut EndedMessages) -> Poll<()> {
         // only this task can wait for them
-        std::mem::take(&mut self.aftermath).collect();
+        std::mem::take(&mut self.deferred).collect();
         let mut line = self.line.lock();
         ended.succeeded += std::mem::take(&mut line.ended.succeeded);
         ended.others.append(&mut line.ended.others);

@@ -12,7 +12,7 @@ use chinwag_protocol::sync::{Mutex, MutexGuard};
 
 use super::{
     inlet::Addressee,
-    step::{Aftermath, Batch, Rest, Role, Step},
+    step::{Batch, DeferredWork, Rest, Role, Step},
 };
 use crate::runtime::thread::ThreadName;
 
@@ -69,7 +69,7 @@ pub(super) struct StepState {
     batches: VecDeque<Box<dyn Batch>>,
     /// How many batches have ever left.
     finished: u64,
-    pub aftermath: Aftermath,
+    pub deferred: DeferredWork,
 }
 
 /// What a step has done.
@@ -184,14 +184,14 @@ impl ThreadQueue {
 
     /// Returns whether no message is in the queue, and none waits for the loop to look again.
     pub(super) fn is_idle(&self) -> bool {
-        self.try_progress().is_some_and(|progress| progress.finished == self.added() && progress.aftermath.is_empty())
+        self.try_progress().is_some_and(|progress| progress.finished == self.added() && progress.deferred.is_empty())
     }
 
     /// Ends the messages of the last step, and begins up to `most` further ones, of the batches before the number `until`.
     pub(super) fn step(&self, progress: &mut StepState, role: Role, most: usize, until: u64) -> Stepped {
-        let StepState { batches, finished, aftermath } = progress;
-        aftermath.collect();
-        let mut step = Step::new(role, most, aftermath).noting_first(self.is_of_node && role != Role::StandIn);
+        let StepState { batches, finished, deferred } = progress;
+        deferred.collect();
+        let mut step = Step::new(role, most, deferred).noting_first(self.is_of_node && role != Role::StandIn);
         while step.has_room() && *finished < until {
             if batches.is_empty() {
                 batches.shrink_to(MAX_KEPT_BATCHES);

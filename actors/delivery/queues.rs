@@ -24,7 +24,7 @@ use super::{
     inlet::Inlet,
     pace::Pace,
     queue::{Duty, MIN_CROSSING, StepState, Stepped, ThreadQueue},
-    step::{Aftermath, Batch, Rest, Role, Step},
+    step::{Batch, DeferredWork, Rest, Role, Step},
 };
 use crate::{
     runtime::thread::{Thread, ThreadName},
@@ -51,7 +51,7 @@ pub(crate) struct Queues {
     of_node: Arc<ThreadQueue>,
     /// A simulated node has one at most, so their order has no effect there.
     of_others: Mutex<HashMap<ThreadName, Arc<ThreadQueue>>>,
-    errands: Mutex<Errands>,
+    requests: Mutex<OverseerRequests>,
     reader: OnceLock<Weak<dyn Reader>>,
     pub(super) reports: Arc<Reports>,
     has_ended: AtomicBool,
@@ -59,7 +59,7 @@ pub(crate) struct Queues {
 
 /// What other tasks and threads leave to the task that [oversees](Queues::oversee).
 #[derive(Default)]
-struct Errands {
+struct OverseerRequests {
     queues: Vec<Arc<ThreadQueue>>,
     /// Waking these from their own thread lets a link write all their answers at once.
     woken: Vec<Waker>,
@@ -73,7 +73,7 @@ impl Queues {
         Queues {
             of_node: Arc::new(ThreadQueue::new(Thread::current().name, is_of_node)),
             of_others: Mutex::default(),
-            errands: Mutex::default(),
+            requests: Mutex::default(),
             reader: OnceLock::new(),
             reports,
             has_ended: false.into(),
@@ -133,7 +133,7 @@ impl Queues {
     /// Adds a batch of `count` messages to a queue.
     pub(super) fn add(&self, queue: &Arc<ThreadQueue>, batch: Box<dyn Batch>, count: usize) {
         if queue.add(batch, count) {
-            self.leave_errand(|errands| errands.queues.push(queue.clone()));
+            self.ask_overseer(|requests| requests.queues.push(queue.clone()));
         }
     }
 
@@ -148,17 +148,17 @@ impl Queues {
 
     /// Puts all messages of a batch into their mailboxes. Their actors must have none in a queue.
     pub(super) fn begin_now(&self, batch: &mut dyn Batch) {
-        let mut aftermath = Aftermath::default();
-        self.with_reader(|| batch.begin(&mut Step::new(Role::StandIn, usize::MAX, &mut aftermath)));
-        wake_all(aftermath.woken);
+        let mut deferred = DeferredWork::default();
+        self.with_reader(|| batch.begin(&mut Step::new(Role::StandIn, usize::MAX, &mut deferred)));
+        wake_all(deferred.woken);
     }
 
     /// Does the same on the node's thread, for a caller that collects the answers of that thread's actors once these have had a turn.
-    pub(super) fn begin_here(&self, batch: &mut dyn Batch, count: usize) -> Aftermath {
-        let mut aftermath = Aftermath::with_capacity(count);
-        self.with_reader(|| batch.begin(&mut Step::new(Role::Loop(self.of_node.thread), usize::MAX, &mut aftermath)));
-        wake_all(aftermath.woken.drain(..));
-        aftermath
+    pub(super) fn begin_here(&self, batch: &mut dyn Batch, count: usize) -> DeferredWork {
+        let mut deferred = DeferredWork::with_capacity(count);
+        self.with_reader(|| batch.begin(&mut Step::new(Role::Loop(self.of_node.thread), usize::MAX, &mut deferred)));
+        wake_all(deferred.woken.drain(..));
+        deferred
     }
 
     /// Puts the messages that wait for an actor into its mailbox, and those before them into theirs.
@@ -185,7 +185,7 @@ impl Queues {
     /// Takes a step in place of a queue's loop, and returns the number of its messages.
     fn stand_in(&self, queue: &ThreadQueue, mut progress: MutexGuard<'_, StepState>, most: usize, until: u64) -> usize {
         let stepped = self.with_reader(|| queue.step(&mut progress, Role::StandIn, most, until));
-        let woken = std::mem::take(&mut progress.aftermath.woken);
+        let woken = std::mem::take(&mut progress.deferred.woken);
         drop(progress);
         wake_all(woken);
         stepped.map_or(0, |stepped| stepped.count)
@@ -199,14 +199,14 @@ impl Queues {
         result
     }
 
-    fn leave_errand(&self, add: impl FnOnce(&mut Errands)) {
-        let mut errands = self.errands.lock();
+    fn ask_overseer(&self, add: impl FnOnce(&mut OverseerRequests)) {
+        let mut requests = self.requests.lock();
         if self.has_ended() {
             return;
         }
-        add(&mut errands);
-        let overseer = errands.overseer.take();
-        drop(errands);
+        add(&mut requests);
+        let overseer = requests.overseer.take();
+        drop(requests);
         wake_all(overseer);
     }
 
@@ -276,17 +276,17 @@ impl Loop {
         let Loop { queues, queue } = self;
         let mut progress = queue.progress();
         let stepped = queues.with_reader(|| queue.step(&mut progress, Role::Loop(queue.thread), most, u64::MAX))?;
-        if progress.aftermath.woken.is_empty() {
+        if progress.deferred.woken.is_empty() {
             return Some(stepped);
         }
         *held_steps += 1;
         if queue.is_of_node {
-            let woken = std::mem::take(&mut progress.aftermath.woken);
+            let woken = std::mem::take(&mut progress.deferred.woken);
             drop(progress);
             wake_all(woken);
         } else if stepped.count == 0 || *held_steps >= MAX_HELD_STEPS {
             *held_steps = 0;
-            queues.leave_errand(|errands| errands.woken.append(&mut progress.aftermath.woken));
+            queues.ask_overseer(|requests| requests.woken.append(&mut progress.deferred.woken));
         }
         Some(stepped)
     }
@@ -296,7 +296,7 @@ impl Drop for Loop {
     fn drop(&mut self) {
         self.queue.lose_thread();
         if !self.queue.is_of_node {
-            self.queues.leave_errand(|errands| errands.queues.push(self.queue.clone()));
+            self.queues.ask_overseer(|requests| requests.queues.push(self.queue.clone()));
         }
     }
 }
@@ -314,7 +314,7 @@ impl Overseer {
         let mut asked = Vec::new();
         let mut woken = Vec::new();
         loop {
-            let is_due = poll_fn(|task| self.poll_errands(task, &mut asked, &mut woken)).await;
+            let is_due = poll_fn(|task| self.poll_requests(task, &mut asked, &mut woken)).await;
             wake_all(woken.drain(..));
             for queue in asked.drain(..) {
                 self.see_to(queue).await;
@@ -328,21 +328,21 @@ impl Overseer {
         }
     }
 
-    /// Takes the errands. It is ready if there are any, or if the timer has ended, which the result says.
-    fn poll_errands(
+    /// Takes the requests. It is ready if there are any, or if the timer has ended, which the result says.
+    fn poll_requests(
         &mut self,
         task: &mut Context<'_>,
         asked: &mut Vec<Arc<ThreadQueue>>,
         woken: &mut Vec<Waker>,
     ) -> Poll<bool> {
         let is_due = self.timer.take_if(|timer| timer.as_mut().poll(task).is_ready()).is_some();
-        let mut errands = self.queues.errands.lock();
-        asked.append(&mut errands.queues);
-        woken.append(&mut errands.woken);
+        let mut requests = self.queues.requests.lock();
+        asked.append(&mut requests.queues);
+        woken.append(&mut requests.woken);
         if is_due || !asked.is_empty() || !woken.is_empty() {
             return Poll::Ready(is_due);
         }
-        errands.overseer = Some(task.waker().clone());
+        requests.overseer = Some(task.waker().clone());
         Poll::Pending
     }
 
@@ -365,7 +365,7 @@ impl Overseer {
     /// Removes the queue of a thread that has ended, once no actor has messages in it.
     fn forget(&mut self, queue: Arc<ThreadQueue>) {
         if !queue.is_idle() {
-            return self.queues.leave_errand(|errands| errands.queues.push(queue));
+            return self.queues.ask_overseer(|requests| requests.queues.push(queue));
         }
         let mut queues = self.queues.of_others();
         if queues.get(&queue.thread).is_some_and(|known| Arc::ptr_eq(known, &queue)) {
@@ -388,10 +388,10 @@ impl Overseer {
 
 impl Drop for Overseer {
     fn drop(&mut self) {
-        let Queues { of_node, errands, has_ended, .. } = &*self.queues;
+        let Queues { of_node, requests, has_ended, .. } = &*self.queues;
         has_ended.store(true, Ordering::Relaxed);
-        let errands = std::mem::take(&mut *errands.lock());
-        wake_all(errands.woken);
+        let requests = std::mem::take(&mut *requests.lock());
+        wake_all(requests.woken);
         let of_others = std::mem::take(&mut *self.queues.of_others());
         for queue in of_others.values().chain([of_node]) {
             queue.dismiss();

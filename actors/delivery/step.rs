@@ -54,7 +54,7 @@ struct ExpectedSeries {
 
 /// The work that steps leave for later: answers to collect, and tasks to wake.
 #[derive(Default)]
-pub(super) struct Aftermath {
+pub(super) struct DeferredWork {
     expected: Vec<Expected>,
     /// Divides `expected`, in its order. A lone request has one series, and allocates nothing for it.
     series: SmallVec<[ExpectedSeries; 1]>,
@@ -62,9 +62,9 @@ pub(super) struct Aftermath {
     pub woken: Vec<Waker>,
 }
 
-impl Aftermath {
-    pub(super) fn with_capacity(messages: usize) -> Aftermath {
-        Aftermath { expected: Vec::with_capacity(messages), ..Aftermath::default() }
+impl DeferredWork {
+    pub(super) fn with_capacity(messages: usize) -> DeferredWork {
+        DeferredWork { expected: Vec::with_capacity(messages), ..DeferredWork::default() }
     }
 
     /// Ends the messages that have their answers, and leaves the others to theirs.
@@ -108,12 +108,12 @@ pub(crate) struct Step<'a> {
     notes_first: bool,
     /// The actor and the method of the first message.
     pub(super) first: Option<(Arc<dyn Addressee>, usize)>,
-    aftermath: &'a mut Aftermath,
+    deferred: &'a mut DeferredWork,
 }
 
 impl Step<'_> {
-    pub(super) fn new(role: Role, most: usize, aftermath: &mut Aftermath) -> Step<'_> {
-        Step { role, most, count: 0, notes_first: false, first: None, aftermath }
+    pub(super) fn new(role: Role, most: usize, deferred: &mut DeferredWork) -> Step<'_> {
+        Step { role, most, count: 0, notes_first: false, first: None, deferred }
     }
 
     /// Sets whether the step keeps the actor and the method of its first message.
@@ -145,21 +145,21 @@ impl Step<'_> {
             self.first = Some((to.actor.clone(), to.method));
         }
         let is_at_home = to.actor.inlet().home().is_some_and(|home| self.role == Role::Loop(home.name));
-        let start = self.aftermath.expected.len();
+        let start = self.deferred.expected.len();
         while self.has_room()
             && let Some(note) = notes.next()
         {
             self.count += 1;
             // the code that reads a message is the application's, and may panic
             match catch_unwind(AssertUnwindSafe(|| send(note))).unwrap_or_else(|_| Err(crashed(&to.name()))) {
-                Ok(handling) if is_at_home => self.aftermath.expected.push(Expected { handling, note }),
+                Ok(handling) if is_at_home => self.deferred.expected.push(Expected { handling, note }),
                 Ok(handling) => self.wake(Begun { handling, note, to: to.clone() }.leave_to_answer()),
                 Err(why) => self.wake(to.end(note, Err(why))),
             }
         }
-        let count = self.aftermath.expected.len() - start;
+        let count = self.deferred.expected.len() - start;
         if count > 0 {
-            self.aftermath.series.push(ExpectedSeries { to, count });
+            self.deferred.series.push(ExpectedSeries { to, count });
         }
     }
 
@@ -175,6 +175,6 @@ impl Step<'_> {
 
     /// Wakes a task together with those that wait for the answers of this step.
     pub(super) fn wake(&mut self, task: Option<Waker>) {
-        self.aftermath.woken.extend(task);
+        self.deferred.woken.extend(task);
     }
 }

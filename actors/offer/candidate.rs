@@ -9,7 +9,8 @@
 //! the node drains                          once the members hold their messages back, the actor works off its mailbox, and ends
 //! ```
 //!
-//! With `moves_state`, the instance also works off its mailbox when the node resigns or leaves the group, and `heritage.rs` passes its state on.
+//! With `moves_state`, the instance also works off its mailbox when the node resigns or leaves the group, and `state_transfer.rs` passes
+//! its state on.
 //!
 //! [`chinwag_protocol::singleton`] decides. A node is no candidate until it knows who the members are, however long that takes.
 
@@ -30,10 +31,10 @@ use tokio::sync::oneshot;
 
 use super::{
     definition::AnyOffer,
-    heritage::{Custodian, Heritage},
     keeper::{retract, withdraw},
     parting::until_heard,
     singletons_part::{Departures, SingletonsPart},
+    state_transfer::{StateSlots, StateTransfer},
 };
 use crate::{
     cluster::{
@@ -99,11 +100,11 @@ pub(super) struct Candidate {
     machine: singleton::Singleton<Nid>,
     roll_call: RollCall<Nid>,
     began: Duration,
-    custodian: Custodian,
+    transfer: StateTransfer,
     /// The instance, which counts as unfinished until it has run `stopped`.
     instance: Option<(Arc<Offered>, WorkToken)>,
     /// Makes the end of the node wait while it has a state that no instance has started with.
-    custody: Option<WorkToken>,
+    holds_state: Option<WorkToken>,
 }
 
 /// The questions of the roll call that are under way. An answer gives the member, and when it was asked.
@@ -118,7 +119,7 @@ impl Candidate {
         gid: Gid,
         offer: AnyOffer,
         term: TermSlot,
-        heritage: Option<Arc<Heritage>>,
+        slots: Option<Arc<StateSlots>>,
         min_members: usize,
     ) -> Candidate {
         Candidate {
@@ -127,9 +128,9 @@ impl Candidate {
             machine: singleton::Singleton::new(wiring.me.key()),
             roll_call: RollCall::new(min_members),
             began: wiring.time.now(),
-            custodian: Custodian::new(wiring.clone(), gid.clone(), offer.name(), heritage),
+            transfer: StateTransfer::new(wiring.clone(), gid.clone(), offer.name(), slots),
             instance: None,
-            custody: None,
+            holds_state: None,
             wiring,
             gid,
             offer,
@@ -145,7 +146,7 @@ impl Candidate {
         let mut phases = self.wiring.stage.subscribe();
         let mut questions = Questions::new();
         let mut notices = Notices::new();
-        let mut states = self.custodian.listen();
+        let mut states = self.transfer.listen();
         let mut retirement = pin!(retire(self.wiring.clone(), self.gid.clone(), self.offer.clone()));
         while self.is_candidate() || !matches!(self.wiring.stage.phase(), Phase::Draining | Phase::Ended) {
             let pause = self.follow(&mut questions).await.unwrap_or_else(|why| {
@@ -174,7 +175,7 @@ impl Candidate {
         }
         self.wiring.reports.note_idle(&self.offer.service(), None);
         drop(states);
-        self.bequeath().await;
+        self.pass_on().await;
         // errors mean that the node has ended
         let _ = self.stand_down().await;
         let _ = self.wiring.set_fact(&self.key, None).await;
@@ -217,7 +218,7 @@ impl Candidate {
         let least = self.roll_call.least();
         let may_run = self.is_candidate() && members.contains(&self.wiring.nid) && members.len() >= least;
         if !self.is_candidate() || !members.contains(&self.wiring.nid) {
-            self.bequeath().await;
+            self.pass_on().await;
         }
         let is_chosen = may_run && self.machine.is_chosen(&rivals);
         if !is_chosen {
@@ -262,8 +263,8 @@ impl Candidate {
             Step::Wait(until) => return Ok(until.saturating_sub(now).min(POLL_INTERVAL)),
             Step::Start(term) => {
                 *self.term.lock() = term;
-                self.custodian.note_start();
-                self.custody = None;
+                self.transfer.note_start();
+                self.holds_state = None;
                 log::info!(target: "chinwag::offers", "this node runs {service} in term {}", term.number);
                 if let Err(why) = self.offer.clone().begin(&self.wiring).await {
                     self.machine.stand_down();
@@ -348,35 +349,35 @@ impl Candidate {
         let latest = self.wiring.cluster.facts.latest_life();
         let inherit = |term: Term<Nid>| may_run && term.number <= latest && self.machine.inherit(term);
         // an error means that the rival no longer waits
-        let _ = answer.send(self.custodian.answer(request.question, inherit));
-        self.custody = self.custodian.waiting_term().map(|_| Departures::of(&self.wiring).unfinished.begin());
+        let _ = answer.send(self.transfer.answer(request.question, inherit));
+        self.holds_state = self.transfer.waiting_term().map(|_| Departures::of(&self.wiring).unfinished.begin());
     }
 
     /// Drops a state that waits although a later instance has started elsewhere.
     fn drop_outdated_state(&mut self) {
-        if self.custodian.waiting_term().is_some_and(|term| Some(term) < self.machine.statement().incumbency.started) {
-            self.custodian.take_waiting();
-            self.custody = None;
+        if self.transfer.waiting_term().is_some_and(|term| Some(term) < self.machine.statement().incumbency.started) {
+            self.transfer.take_waiting();
+            self.holds_state = None;
             self.report_loss("another member has started an instance without it");
         }
     }
 
     /// Gives the state to a rival, if this node has one that moves. The instance finishes its mailbox first.
-    async fn bequeath(&mut self) {
+    async fn pass_on(&mut self) {
         let _unfinished = Departures::of(&self.wiring).unfinished.begin();
-        self.custody = None;
-        let (term, state) = match (self.custodian.take_waiting(), self.machine.running(), &self.instance) {
+        self.holds_state = None;
+        let (term, state) = match (self.transfer.take_waiting(), self.machine.running(), &self.instance) {
             (Some((term, state)), _, _) => (term, Ok(state)),
-            (None, Some(term), Some((instance, _))) if self.custodian.moves_state() => {
+            (None, Some(term), Some((instance, _))) if self.transfer.moves_state() => {
                 work_off(&self.wiring, instance).await;
                 until_heard(&self.wiring, |_| false).await;
                 self.instance = None;
-                (term, self.custodian.take_saved())
+                (term, self.transfer.take_saved())
             }
             (None, _, _) => return,
         };
         let moved = match state {
-            Ok(state) => self.custodian.bequeath(term, state, || self.rivals().into_keys().collect()).await,
+            Ok(state) => self.transfer.pass_on(term, state, || self.rivals().into_keys().collect()).await,
             Err(why) => Err(why),
         };
         if let Err(why) = moved {

@@ -32,7 +32,7 @@ use crate::{
         providers::{is_unnamed, offer_key},
     },
     outbound::{
-        keys::{KeyAddress, begin_tending, locate},
+        keys::{KeyAddress, locate, start_router},
         monitors::Interest,
     },
     wiring::{caller::Caller, keys::Hosts, outboxes::Target},
@@ -184,7 +184,7 @@ fn monitor_key(caller: Caller, key: Arc<KeyAddress>) -> BoxFuture<'static, Actor
         }
     };
     // a node that has ended drops the sender
-    let _ = begin_tending(&wiring).and_then(|()| wiring.post(Box::pin(following)));
+    let _ = start_router(&wiring).and_then(|()| wiring.post(Box::pin(following)));
     told.map(|end| end.unwrap_or(ActorEnd { why: Down::NodeGone, actor: None })).boxed()
 }
 

@@ -21,9 +21,9 @@ use super::{
     candidate::{Candidate, ReportedTerms, TermSlot},
     definition::{AnyOffer, Offer},
     each_group::withdraw_all,
-    heritage::Heritage,
     keys::Hostings,
     receiver::{Accepts, Created, RemoteMessage},
+    state_transfer::StateSlots,
     whole_actor::RemoteActor,
 };
 use crate::{
@@ -92,7 +92,7 @@ pub struct Singleton<A: Actor<Context = actix::Context<A>>> {
     group: Group,
     term: TermSlot,
     make: Arc<dyn Fn(Term) -> A + Send + Sync>,
-    heritage: Option<Arc<Heritage>>,
+    slots: Option<Arc<StateSlots>>,
     offer: Offer<Created<A>>,
     min_members: usize,
 }
@@ -157,7 +157,7 @@ impl Group {
         let present = term.clone();
         let construct = make.clone();
         let offer = Offer::supervised(name, move |_| construct(read_term(&present))).ending_at_once();
-        Singleton { group: self.clone(), term, make, heritage: None, offer, min_members: 1 }
+        Singleton { group: self.clone(), term, make, slots: None, offer, min_members: 1 }
     }
 
     /// Makes this node run no instance of a singleton any more. Returns once its instance has ended. Another member that can run
@@ -291,9 +291,9 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         save: impl Fn(&mut A) -> S + Send + Sync + 'static,
         restore: impl Fn(Term, S) -> A + Send + Sync + 'static,
     ) -> Singleton<A> {
-        let heritage = Arc::new(Heritage::new::<S>());
-        self.heritage = Some(heritage.clone());
-        let inherited = heritage.clone();
+        let slots = Arc::new(StateSlots::new::<S>());
+        self.slots = Some(slots.clone());
+        let inherited = slots.clone();
         let term = self.term.clone();
         let make = self.make.clone();
         let construct = move |_: &_| match inherited.take_inherited() {
@@ -301,7 +301,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
             None => make(read_term(&term)),
         };
         self.offer =
-            self.offer.with_last_look(construct, Arc::new(move |actor| departing(|| heritage.save(&save(actor)))));
+            self.offer.with_last_look(construct, Arc::new(move |actor| departing(|| slots.save(&save(actor)))));
         self
     }
 
@@ -344,7 +344,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
     /// # Ok(()) });
     /// ```
     pub async fn start(self) -> Result<(), CallError> {
-        let Singleton { group, term, heritage, offer, min_members, .. } = self;
+        let Singleton { group, term, slots, offer, min_members, .. } = self;
         let gid = group.gid()?.clone();
         let caller = group.caller();
         let wiring = caller.wiring();
@@ -364,7 +364,7 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
             let why = format!("this node can run the singleton {} of {gid} already", offer.name());
             return Err(CallError::new(ErrorKind::Reserved, why));
         }
-        let candidate = Candidate::new(wiring.clone(), gid, offer, term, heritage, min_members);
+        let candidate = Candidate::new(wiring.clone(), gid, offer, term, slots, min_members);
         let (stated, is_stated) = oneshot::channel();
         let start = move || -> (Arc<Offered>, Box<dyn Fn()>) {
             let candidacy = Arc::new(Offered::without_actor(name, Vec::new()));

@@ -93,7 +93,7 @@ fn watch_line(wiring: &NodeWiring, line: &Arc<KeyLine>) -> Option<LineWatch> {
         LineRoute::Unknown | LineRoute::Left(_) => {
             let (watcher, passed) = oneshot::channel();
             state.queue().push(Item::Watcher(watcher));
-            wiring.keys.summon(line);
+            wiring.keys.ensure_task(line);
             Some(LineWatch::Waiting(passed))
         }
     }

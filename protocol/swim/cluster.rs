@@ -134,7 +134,7 @@ impl<P: PeerId> Swim<P> {
     /// Probes and comparisons carry this, so that another process at the address of a member does not merge.
     pub fn asks_to_merge(&self, peer: &P) -> Option<u64> {
         let member = self.find(peer).filter(|member| !member.expelled)?;
-        if member.errands.merge {
+        if member.extras.merge {
             return Some(0);
         }
         (!member.incarnation.is_passive()).then_some(member.incarnation.life)

@@ -80,7 +80,7 @@ impl<P: PeerId> Swim<P> {
     pub(super) fn renew(&mut self, at: usize) {
         let member = &mut self.members[at];
         if std::mem::take(&mut member.is_remnant) {
-            member.errands.inquire = !member.incarnation.is_passive();
+            member.extras.inquire = !member.incarnation.is_passive();
             self.forgetting.remnants -= 1;
             // a probe that is under way may have left while the node still knew these groups, and then does not ask for them
             for flight in self.flights.values_mut().filter(|flight| flight.peer == member.peer) {

@@ -186,9 +186,9 @@ impl<P: PeerId> Swim<P> {
             // Another process answers there now. It knows no peers, unless it has joined by itself. Its answer to the welcome names
             // its groups, which this node may not have heard: the member through which it joined may have ended.
             member.contact = Contact::Reported;
-            member.errands.welcome = life > 0;
+            member.extras.welcome = life > 0;
         }
-        member.errands.inquire |=
+        member.extras.inquire |=
             (before.is_none() || member.incarnation.life != life) && !member.incarnation.is_passive();
         let after = member.status();
         let incarnation = member.incarnation;
@@ -259,7 +259,7 @@ impl<P: PeerId> Swim<P> {
     /// Makes the next probe of a restarted peer a welcome, because further groups list the peer now.
     pub fn welcome_again(&mut self, peer: &P) {
         if let Ok(at) = self.position(peer) {
-            self.members[at].errands.welcome = true;
+            self.members[at].extras.welcome = true;
         }
         self.void_welcomes(peer);
     }
@@ -403,7 +403,7 @@ impl<P: PeerId> Swim<P> {
         }
         if answers && incarnation.life < life && stated.view == entry_hash(&peer, incarnation) {
             // It was restarted with its clock set back, and knows nobody who could tell it.
-            self.members[at].errands.welcome = true;
+            self.members[at].extras.welcome = true;
         }
         if stated.is_passive() {
             self.speak_for(now, peer);
@@ -436,7 +436,7 @@ impl<P: PeerId> Swim<P> {
                 _ => {}
             }
             // The peer may have joined by itself, and then needs no welcome.
-            if news && self.find(&peer).is_some_and(|member| member.errands.welcome) {
+            if news && self.find(&peer).is_some_and(|member| member.extras.welcome) {
                 self.probe(now, peer);
             }
         }

@@ -427,7 +427,7 @@ impl<P: PeerId> Swim<P> {
         match self.position(&peer) {
             Ok(at) if self.members[at].status().is_present() => {
                 let member = &mut self.members[at];
-                member.errands.merge |= member.incarnation.is_passive();
+                member.extras.merge |= member.incarnation.is_passive();
             }
             Ok(at) => {
                 let before = self.standing(at);

@@ -39,7 +39,7 @@ pub(super) enum PeerIntroduction {
 
 /// What the next probe of a peer does besides. See [`Output::Probe`](super::Output::Probe).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Errands {
+pub(super) struct ProbeExtras {
     /// It asks for a merge of the clusters, in any life of the peer: an operator has named it, and no life has been heard of since.
     pub(super) merge: bool,
     /// It tells the peer that it is a member, because it was restarted.
@@ -56,7 +56,7 @@ pub(super) struct MemberRecord<P> {
     pub(super) claim: Claim,
     pub(super) contact: Contact,
     pub(super) introduction: PeerIntroduction,
-    pub(super) errands: Errands,
+    pub(super) extras: ProbeExtras,
     /// Whether an operator has removed it.
     pub(super) expelled: bool,
     /// Whether it has answered the last probe only through a relay, and nothing directly since.
@@ -84,7 +84,7 @@ impl<P> MemberRecord<P> {
             claim: Claim::Alive,
             contact: Contact::Pending(PriorStanding::Unknown),
             introduction: PeerIntroduction::Done,
-            errands: Errands { merge: true, welcome: false, inquire: false },
+            extras: ProbeExtras { merge: true, welcome: false, inquire: false },
             expelled: false,
             indirect: false,
             visited: false,
@@ -98,7 +98,7 @@ impl<P> MemberRecord<P> {
 
     /// Creates the entry of a peer that is known from news.
     pub(super) fn reported(peer: P, incarnation: Incarnation, claim: Claim) -> Self {
-        Self { incarnation, claim, contact: Contact::Reported, errands: Errands::default(), ..Self::placed(peer) }
+        Self { incarnation, claim, contact: Contact::Reported, extras: ProbeExtras::default(), ..Self::placed(peer) }
     }
 
     /// Creates the entry of a living peer that has answered this node.
@@ -137,7 +137,7 @@ impl<P> MemberRecord<P> {
             self.contact = Contact::Pending(PriorStanding::Member);
         }
         self.expelled = false;
-        self.errands.merge = true;
+        self.extras.merge = true;
         self.visited = false;
     }
 
@@ -167,7 +167,7 @@ impl<P> MemberRecord<P> {
             self.incarnation = incarnation;
             self.claim = claim;
         }
-        self.errands.merge &= incarnation.is_passive();
+        self.extras.merge &= incarnation.is_passive();
         wins || is_first
     }
 }

@@ -177,8 +177,8 @@ impl<P: PeerId> Swim<P> {
             return;
         };
         let incarnation = member.incarnation;
-        let welcome = member.errands.welcome;
-        let inquire = member.errands.inquire;
+        let welcome = member.extras.welcome;
+        let inquire = member.extras.inquire;
         if !self.running || self.flights.values().any(|flight| flight.peer == peer) {
             return;
         }
@@ -216,7 +216,7 @@ impl<P: PeerId> Swim<P> {
 
     fn request(&mut self, token: Token, peer: P, timeout: Duration) {
         let (welcome, inquire) =
-            self.find(&peer).map_or((false, false), |member| (member.errands.welcome, member.errands.inquire));
+            self.find(&peer).map_or((false, false), |member| (member.extras.welcome, member.extras.inquire));
         let merge = self.asks_to_merge(&peer);
         let kept = self.neighbours().contains(&peer);
         let about = self.leaving.farewells.get(&peer).copied().or_else(|| self.held_against(&peer));
@@ -318,8 +318,8 @@ impl<P: PeerId> Swim<P> {
                 let joins = stated.cluster.is_none() && self.cluster.id.is_some();
                 let told = self.flights.get(&probe).map(|flight| (flight.welcome && !joins, flight.inquire));
                 if let (Ok(at), Some((welcomed, inquired))) = (self.position(&peer), told) {
-                    self.members[at].errands.welcome &= !welcomed;
-                    self.members[at].errands.inquire &= !inquired;
+                    self.members[at].extras.welcome &= !welcomed;
+                    self.members[at].extras.inquire &= !inquired;
                 }
                 self.succeed(now, probe, number == 0);
                 self.deny_farewell(now, &peer, asked_about_farewell);

@@ -50,7 +50,7 @@ impl<P: PeerId> Swim<P> {
         if is_taken {
             self.add(now, peer);
             if let Ok(at) = self.position(&peer) {
-                self.members[at].errands.merge = false;
+                self.members[at].extras.merge = false;
             }
             self.arm_ask(now, None);
         }

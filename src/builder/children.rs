@@ -77,7 +77,7 @@ impl Builder {
     /// let builder = chinwag::Node::builder().child_argument("--log-level=warn");
     /// ```
     pub fn child_argument(mut self, argument: impl Into<OsString>) -> Builder {
-        self.children.heritage.arguments.push(argument.into());
+        self.children.inherited.arguments.push(argument.into());
         self
     }
 

@@ -108,19 +108,19 @@ struct RoundRequests {
 }
 
 impl RoundRequests {
-    fn add(&mut self, errand: impl Future<Output = RoundResult> + 'static) {
+    fn add(&mut self, request: impl Future<Output = RoundResult> + 'static) {
         if self.open.len() < MAX_CONCURRENT_REQUESTS {
-            self.open.push(Box::pin(errand))
+            self.open.push(Box::pin(request))
         } else {
-            self.waiting.push(Box::pin(errand))
+            self.waiting.push(Box::pin(request))
         }
     }
 
     async fn next(&mut self) -> Option<RoundResult> {
         while self.open.len() < MAX_CONCURRENT_REQUESTS
-            && let Some(errand) = self.waiting.pop()
+            && let Some(request) = self.waiting.pop()
         {
-            self.open.push(errand);
+            self.open.push(request);
         }
         self.open.next().await
     }
@@ -181,9 +181,9 @@ impl Rounds {
             if let Some(member) = self.settled_member_of_last_exchange().await {
                 return Some(member);
             }
-            let mut errands = self.begin_round();
-            while let Some(found) = errands.next().await {
-                let Some((lead, node)) = self.take(&mut errands, found) else { continue };
+            let mut requests = self.begin_round();
+            while let Some(found) = requests.next().await {
+                let Some((lead, node)) = self.take(&mut requests, found) else { continue };
                 first_attempt().await;
                 if let Some(member) = self.settled_member_of_last_exchange().await {
                     return Some(member);
@@ -231,11 +231,11 @@ impl Rounds {
 
     fn begin_round(&self) -> RoundRequests {
         let state = &self.state;
-        let mut errands = RoundRequests::default();
+        let mut requests = RoundRequests::default();
         self.tell(Joining::begin_round);
         for (place, seed) in state.seeds.given().iter().cloned().enumerate() {
             if !seed.is_function() {
-                self.resolve(&mut errands, seed);
+                self.resolve(&mut requests, seed);
                 continue;
             }
             self.tell(|joining, now| joining.follows(now, &Lead::Name(seed.to_string())));
@@ -244,7 +244,7 @@ impl Rounds {
             let (tell, told) = oneshot::channel();
             crate::runtime::task::spawn(async move { drop(tell.send(state.seeds.nodes_of(place).await)) });
             let ended = |_| (Rc::default(), Some(CallError::stopping("the node has ended")));
-            errands.add(async move { RoundResult::Nodes(seed, told.await.unwrap_or_else(ended)) });
+            requests.add(async move { RoundResult::Nodes(seed, told.await.unwrap_or_else(ended)) });
         }
         let all = state.groups.borrow().get(&Gid::all()).unwrap_or_default();
         let membership = self.membership.borrow();
@@ -275,35 +275,35 @@ impl Rounds {
         let seeds = state.seeds.names();
         // a seed is asked as such, because joining through it merges clusters
         for member in members.into_iter().filter(|member| !seeds.contains(&Seed::from(member).to_string())) {
-            self.ask(&mut errands, Seed::from(&member), Lead::Member(member.clone()), member);
+            self.ask(&mut requests, Seed::from(&member), Lead::Member(member.clone()), member);
         }
-        errands
+        requests
     }
 
-    fn resolve(&self, errands: &mut RoundRequests, seed: Seed) {
+    fn resolve(&self, requests: &mut RoundRequests, seed: Seed) {
         if self.tell(|joining, now| joining.follows(now, &Lead::Name(seed.to_string()))) {
             let state = self.state.clone();
-            errands.add(async move {
+            requests.add(async move {
                 let found = seed.addresses(&*state.transport).await;
                 RoundResult::Addresses(seed, found)
             });
         }
     }
 
-    fn ask(&self, errands: &mut RoundRequests, seed: Seed, lead: Lead, node: NodeAddr) {
+    fn ask(&self, requests: &mut RoundRequests, seed: Seed, lead: Lead, node: NodeAddr) {
         if self.tell(|joining, now| joining.follows(now, &lead)) {
             if node.is_same_node(&self.state.me) {
                 self.tell(|joining, now| joining.is_myself(now, &lead))
             } else {
-                self.ask_after(errands, Duration::ZERO, (seed, lead), node)
+                self.ask_after(requests, Duration::ZERO, (seed, lead), node)
             }
         }
     }
 
-    fn ask_after(&self, errands: &mut RoundRequests, pause: Duration, asked: (Seed, Lead), node: NodeAddr) {
+    fn ask_after(&self, requests: &mut RoundRequests, pause: Duration, asked: (Seed, Lead), node: NodeAddr) {
         let state = self.state.clone();
         let least = self.membership.borrow().joining.settling().least_wait();
-        errands.add(async move {
+        requests.add(async move {
             if !pause.is_zero() {
                 state.clock.sleep(pause).await;
             }
@@ -315,7 +315,7 @@ impl Rounds {
     }
 
     /// Takes what has come back. Returns the node if it is settled.
-    fn take(&self, errands: &mut RoundRequests, found: RoundResult) -> Option<(Lead, NodeAddr)> {
+    fn take(&self, requests: &mut RoundRequests, found: RoundResult) -> Option<(Lead, NodeAddr)> {
         let state = &self.state;
         let looked_up = |seed: &Seed, found: Result<usize, &CallError>| {
             self.tell(|joining, now| joining.looked_up(now, &Lead::Name(seed.to_string()), found));
@@ -329,13 +329,13 @@ impl Rounds {
                     state.chance(|chance| nodes.shuffle(chance));
                 }
                 for node in nodes {
-                    self.resolve(errands, node);
+                    self.resolve(requests, node);
                 }
             }
             RoundResult::Addresses(seed, addresses) => {
                 looked_up(&seed, addresses.as_ref().map(Vec::len));
                 for address in addresses.unwrap_or_default() {
-                    self.ask(errands, seed.clone(), Lead::Address(address.clone(), seed.to_string()), address);
+                    self.ask(requests, seed.clone(), Lead::Address(address.clone(), seed.to_string()), address);
                 }
             }
             RoundResult::Report(asked, node, report) => {
@@ -357,12 +357,12 @@ impl Rounds {
                     Heard::Myself(again) => {
                         state.transport.disconnect(&node);
                         if let Some(pause) = again {
-                            self.ask_after(errands, pause, asked, node);
+                            self.ask_after(requests, pause, asked, node);
                         }
                     }
                     Heard::Seeds(seeds) => {
                         for seed in seeds.iter().flat_map(|seed| seed.parse()) {
-                            self.resolve(errands, seed);
+                            self.resolve(requests, seed);
                         }
                     }
                 }

@@ -22,7 +22,7 @@ use super::{
     instance::{AnyRecipe, Backlog, Ending, Launch, Prepared, State, Unwritten},
     keeping::Kept,
     pending::PendingKeys,
-    status::{Hosting, Hostings, Wish},
+    status::{Hosting, HostingGoal, Hostings},
     threads::Threads,
 };
 use crate::{
@@ -127,13 +127,13 @@ pub(super) async fn keep_hosting(wiring: Arc<NodeWiring>, plan: Plan, hosting: A
     let mut groups = wiring.cluster.group_changes.subscribe();
     let mut number = 0;
     hosting.figures.send_modify(|figures| figures.max_instances = plan.config.max_keys);
-    while !hosting.wishes.lock().has_resigned {
-        if wish_of(&wiring, &plan.gid, &hosting) == Wish::Host {
+    while !hosting.requests.lock().has_resigned {
+        if goal_of(&wiring, &plan.gid, &hosting) == HostingGoal::Host {
             number = wiring.time.time_of_day().max(number + 1);
             HostTask::new(wiring.clone(), plan.clone(), hosting.clone(), number).run().await;
             // an error means that the node has ended
             let _ = wiring.set_fact(&fact, None).await;
-            if hosting.wishes.lock().has_resigned {
+            if hosting.requests.lock().has_resigned {
                 break;
             }
         }
@@ -143,10 +143,10 @@ pub(super) async fn keep_hosting(wiring: Arc<NodeWiring>, plan: Plan, hosting: A
             figures.is_outside = is_outside;
             figures.unmet = None;
         });
-        if wish_of(&wiring, &plan.gid, &hosting) != Wish::Host {
+        if goal_of(&wiring, &plan.gid, &hosting) != HostingGoal::Host {
             tokio::select! {
                 biased;
-                () = hosting.has_wishes.notified() => {}
+                () = hosting.has_requests.notified() => {}
                 Ok(()) = groups.changed() => {}
             }
         }
@@ -164,9 +164,9 @@ fn is_in_group(wiring: &NodeWiring, gid: &Gid) -> bool {
 }
 
 /// Returns what the node wants of a host. Resigning and a removal from the group are drains.
-fn wish_of(wiring: &NodeWiring, gid: &Gid, hosting: &Hosting) -> Wish {
-    let wishes = hosting.wishes.lock();
-    if wishes.has_resigned || !is_in_group(wiring, gid) { Wish::End } else { wishes.of_lifecycle }
+fn goal_of(wiring: &NodeWiring, gid: &Gid, hosting: &Hosting) -> HostingGoal {
+    let requests = hosting.requests.lock();
+    if requests.has_resigned || !is_in_group(wiring, gid) { HostingGoal::End } else { requests.of_lifecycle }
 }
 
 /// One hosting of a name.
@@ -175,8 +175,8 @@ struct HostTask {
     hosting: Arc<Hosting>,
     events: mpsc::UnboundedReceiver<HostEvent>,
     hosts: Hosts,
-    /// The strongest wish so far. A host that has begun to drain never turns back.
-    wish: Option<Wish>,
+    /// The strongest goal so far. A host that has begun to drain never turns back.
+    goal: Option<HostingGoal>,
     instances: BTreeMap<Text, (Term, Rc<Kept>)>,
     backlogs: BTreeMap<Text, Backlog>,
     /// The states that cannot be written, until the machine has said what becomes of them.
@@ -204,7 +204,7 @@ impl HostTask {
             shared: Rc::new(Shared { wiring, plan, number, machine: RefCell::new(machine), events: tell }),
             hosting,
             events,
-            wish: None,
+            goal: None,
             instances: BTreeMap::new(),
             backlogs: BTreeMap::new(),
             unwritten: BTreeMap::new(),
@@ -232,7 +232,7 @@ impl HostTask {
                 biased;
                 Ok(()) = facts.changed() => self.follow().await,
                 Ok(()) = groups.changed() => self.follow().await,
-                () = hosting.has_wishes.notified() => self.follow().await,
+                () = hosting.has_requests.notified() => self.follow().await,
                 () = sleep_until(tick_at) => {
                     let is_busy = self.tick();
                     tick_at = wiring.time.clock.after(if is_busy { BUSY_INTERVAL } else { IDLE_INTERVAL });
@@ -248,16 +248,18 @@ impl HostTask {
         self.publish_figures();
     }
 
-    /// Reads the wishes and the view.
+    /// Reads the requests and the view.
     async fn follow(&mut self) {
         let shared = self.shared.clone();
         let Shared { wiring, plan, machine, number, .. } = &*shared;
-        let wish = wish_of(wiring, &plan.gid, &self.hosting).max(self.wish.unwrap_or(Wish::Host));
-        let is_new = self.wish.replace(wish).is_none_or(|former| (former == Wish::Host) != (wish == Wish::Host));
+        let goal = goal_of(wiring, &plan.gid, &self.hosting).max(self.goal.unwrap_or(HostingGoal::Host));
+        let is_new =
+            self.goal.replace(goal).is_none_or(|former| (former == HostingGoal::Host) != (goal == HostingGoal::Host));
         let mut is_changed = false;
         if is_new {
             let methods = plan.listed.clone();
-            let statement = Value::from_serialize(&Statement { hosting: *number, drains: wish != Wish::Host, methods });
+            let statement =
+                Value::from_serialize(&Statement { hosting: *number, drains: goal != HostingGoal::Host, methods });
             match wiring.cluster.facts.set(wiring.me.key(), &fact_key(&plan.gid, &plan.name), statement.ok()) {
                 Ok(is_set) => is_changed = is_set,
                 Err(why) => {
@@ -266,15 +268,15 @@ impl HostTask {
             }
         }
         self.hosts = Hosts::read(&wiring.cluster, &plan.gid, &plan.name);
-        if wish != Wish::Host {
+        if goal != HostingGoal::Host {
             // a node that has left is in none of its own views
             self.hosts.view.0.insert(wiring.me.key(), Standing::Draining(*number));
         }
         machine.borrow_mut().follow(shared.time(), self.hosts.view.clone());
-        if wish == Wish::End {
+        if goal == HostingGoal::End {
             machine.borrow_mut().end();
         }
-        let reported = std::mem::take(&mut self.hosting.wishes.lock().reported);
+        let reported = std::mem::take(&mut self.hosting.requests.lock().reported);
         for (key, term) in reported {
             machine.borrow_mut().note_term(&key, term);
         }

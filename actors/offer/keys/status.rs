@@ -23,7 +23,7 @@ use crate::{
 
 /// What the lifecycle or the program wants of a host.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Wish {
+pub(super) enum HostingGoal {
     Host,
     /// It gives up its keys if another host can take over.
     Drain,
@@ -34,8 +34,8 @@ pub(super) enum Wish {
 
 /// What a host has been asked, until its task has read it.
 #[derive(Default)]
-pub(super) struct Wishes {
-    pub of_lifecycle: Wish,
+pub(super) struct HostRequests {
+    pub of_lifecycle: HostingGoal,
     pub has_resigned: bool,
     /// The highest term that the program has reported for each of some keys.
     pub reported: BTreeMap<Text, Term>,
@@ -67,15 +67,15 @@ pub(super) struct Figures {
 /// One name that a node hosts.
 #[derive(Default)]
 pub(crate) struct Hosting {
-    pub(super) wishes: Mutex<Wishes>,
-    pub(super) has_wishes: Notify,
+    pub(super) requests: Mutex<HostRequests>,
+    pub(super) has_requests: Notify,
     pub(super) figures: watch::Sender<Figures>,
 }
 
 impl Hosting {
-    fn wish(&self, change: impl FnOnce(&mut Wishes)) {
-        change(&mut self.wishes.lock());
-        self.has_wishes.notify_one();
+    fn request(&self, change: impl FnOnce(&mut HostRequests)) {
+        change(&mut self.requests.lock());
+        self.has_requests.notify_one();
     }
 
     /// Waits until the node says that it hosts the name, or has a reason not to.
@@ -90,13 +90,13 @@ impl Hosting {
 
     /// Gives up all keys, and waits until the node no longer hosts the name.
     pub(crate) async fn resign(&self) {
-        self.wish(|wishes| wishes.has_resigned = true);
+        self.request(|requests| requests.has_resigned = true);
         drop(self.figures.subscribe().wait_for(|figures| !figures.is_stated).await);
     }
 
     pub(crate) fn report_term(&self, key: Text, term: Term) {
-        self.wish(|wishes| {
-            let highest = wishes.reported.entry(key).or_insert(term);
+        self.request(|requests| {
+            let highest = requests.reported.entry(key).or_insert(term);
             *highest = term.max(*highest);
         });
     }
@@ -148,7 +148,7 @@ impl Part for KeysPart {
     /// Ends once every member knows this node as a host, so that the next node of a rolling restart has an heir.
     async fn catch_up(&self, progress: &Progress) {
         let Some(hosting) = self.hostings.find(&self.fact) else { return };
-        hosting.wish(|wishes| wishes.of_lifecycle = Wish::Host);
+        hosting.request(|requests| requests.of_lifecycle = HostingGoal::Host);
         let mut figures = hosting.figures.subscribe();
         loop {
             let Figures { is_stated, is_outside, unmet, .. } = figures.borrow_and_update().clone();
@@ -165,10 +165,12 @@ impl Part for KeysPart {
 
     async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
         let Some(hosting) = self.hostings.find(&self.fact) else { return Ok(()) };
-        if hosting.wishes.lock().of_lifecycle == Wish::Host {
+        if hosting.requests.lock().of_lifecycle == HostingGoal::Host {
             hosting.figures.send_modify(|figures| (figures.first_loss, figures.recent_losses) = (None, 0));
         }
-        hosting.wish(|wishes| wishes.of_lifecycle = if progress.is_last() { Wish::End } else { Wish::Drain });
+        hosting.request(|requests| {
+            requests.of_lifecycle = if progress.is_last() { HostingGoal::End } else { HostingGoal::Drain }
+        });
         if !progress.is_last() {
             return Ok(());
         }
@@ -210,5 +212,5 @@ impl Part for KeysPart {
 
 /// Lets a node whose part has caught up before host a name again.
 pub(super) fn resume(hosting: &Hosting) {
-    hosting.wish(|wishes| wishes.of_lifecycle = Wish::Host);
+    hosting.request(|requests| requests.of_lifecycle = HostingGoal::Host);
 }

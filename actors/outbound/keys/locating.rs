@@ -71,7 +71,7 @@ fn leave_unless_open(wiring: &NodeWiring, line: &Arc<KeyLine>, hosts: &Hosts) {
     let mut state = line.lock();
     if matches!(&state.route, LineRoute::Open(instance) if !hosts.view.takes_messages(&instance.host)) {
         state.leave();
-        wiring.keys.summon(line);
+        wiring.keys.ensure_task(line);
     }
 }
 

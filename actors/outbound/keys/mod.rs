@@ -10,12 +10,12 @@
 mod asking;
 mod locating;
 mod plain_calls;
+mod routing;
 mod sending;
-mod tending;
 
 pub(crate) use self::{
     asking::{answer, ask},
     locating::{follow_hosts, locate},
     plain_calls::call_plainly,
-    tending::{KeyAddress, begin_tending, waiting_lines},
+    routing::{KeyAddress, start_router, waiting_lines},
 };

@@ -12,7 +12,7 @@ use chinwag_protocol::{
     value::Value,
 };
 
-use super::tending::KeyAddress;
+use super::routing::KeyAddress;
 use crate::{cluster::providers::is_method_of_keys, runtime::errors::unknown_method, wiring::caller::Caller};
 
 /// Runs a call on a name whose members host keys. `start: false` keeps it from starting the key.

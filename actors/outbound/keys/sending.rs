@@ -94,7 +94,7 @@ impl SecondChance for CallOfLine {
         let item = Item::Call(Box::new(QueuedCall { typed, deadline, replier, waiting: None }));
         match line.note_refusal(Refused { number, item, why }) {
             Some(Refused { item, why, .. }) => fail(&wiring, &line.name, item, &why),
-            None => wiring.keys.summon(&line),
+            None => wiring.keys.ensure_task(&line),
         }
     }
 }

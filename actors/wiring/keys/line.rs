@@ -72,7 +72,7 @@ pub(crate) struct KeyLine {
     refusals: Mutex<Refusals>,
     has_refusals: AtomicBool,
     /// Whether it has a task, or is about to.
-    pub is_tended: AtomicBool,
+    pub has_task: AtomicBool,
     pub(super) is_used: AtomicBool,
     /// Tells its task of a further deadline.
     pub has_new_call: Notify,
@@ -130,7 +130,7 @@ impl KeyLine {
             state: Mutex::new(LineState { route: LineRoute::Unknown, waiting: None, charge: None, bounds, next: 0 }),
             refusals: Mutex::new(Refusals::NONE),
             has_refusals: false.into(),
-            is_tended: false.into(),
+            has_task: false.into(),
             is_used: true.into(),
             has_new_call: Notify::new(),
         }
@@ -147,7 +147,7 @@ impl KeyLine {
 
     /// Returns whether messages may wait in it.
     pub(crate) fn is_waiting(&self) -> bool {
-        self.is_tended.load(Ordering::Acquire)
+        self.has_task.load(Ordering::Acquire)
     }
 
     pub(crate) fn has_refusals(&self) -> bool {

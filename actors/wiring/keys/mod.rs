@@ -48,10 +48,10 @@ pub(crate) struct Keys {
     /// By the services of their keys, with the number from which on unused ones are dropped.
     lines: Mutex<(BTreeMap<Text, Arc<KeyLine>>, usize)>,
     /// The lines that need a task.
-    summoned: Mutex<Vec<Arc<KeyLine>>>,
-    pub has_summoned: Notify,
+    without_task: Mutex<Vec<Arc<KeyLine>>>,
+    pub needs_tasks: Notify,
     /// Whether the task runs that starts those tasks.
-    pub is_tended: AtomicBool,
+    pub has_router: AtomicBool,
     /// The hosts of the names that have lines, as the lines last followed them.
     pub views: watch::Sender<BTreeMap<Text, Arc<Hosts>>>,
     /// The tasks of the names that this node hosts. Admission and the size of a batch bound their questions.
@@ -64,9 +64,9 @@ impl Keys {
         Keys {
             bounds,
             lines: Mutex::new((BTreeMap::new(), MAX_UNUSED_LINES)),
-            summoned: Mutex::default(),
-            has_summoned: Notify::new(),
-            is_tended: false.into(),
+            without_task: Mutex::default(),
+            needs_tasks: Notify::new(),
+            has_router: false.into(),
             views: watch::Sender::default(),
             hosted: Mutex::default(),
             questions: Mutex::default(),
@@ -107,15 +107,15 @@ impl Keys {
     }
 
     /// Gives a line a task, unless it has one.
-    pub(crate) fn summon(&self, line: &Arc<KeyLine>) {
-        if !line.is_tended.swap(true, Ordering::AcqRel) {
-            self.summoned.lock().push(line.clone());
-            self.has_summoned.notify_one();
+    pub(crate) fn ensure_task(&self, line: &Arc<KeyLine>) {
+        if !line.has_task.swap(true, Ordering::AcqRel) {
+            self.without_task.lock().push(line.clone());
+            self.needs_tasks.notify_one();
         }
     }
 
-    pub(crate) fn take_summoned(&self) -> Vec<Arc<KeyLine>> {
-        std::mem::take(&mut self.summoned.lock())
+    pub(crate) fn take_without_task(&self) -> Vec<Arc<KeyLine>> {
+        std::mem::take(&mut self.without_task.lock())
     }
 
     /// Gives letters that have not been run back to their line, if they are for a key whose instance is gone. Returns the others.
@@ -136,7 +136,7 @@ impl Keys {
                 None => others.push(letter),
             }
         }
-        self.summon(&line);
+        self.ensure_task(&line);
         others
     }
 
@@ -178,7 +178,7 @@ impl Keys {
     /// Drops the messages that wait, because the node has ended. They hold its wiring.
     pub(crate) fn close(&self) {
         let lines = std::mem::take(&mut self.lines.lock().0);
-        for line in lines.into_values().chain(self.take_summoned()) {
+        for line in lines.into_values().chain(self.take_without_task()) {
             line.close();
         }
     }

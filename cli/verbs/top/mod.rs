@@ -95,15 +95,15 @@ async fn watch(client: &Client, every: Duration, first: Rc<Counts>) -> Result<En
             Some(event) = events.recv() => {
                 // any other event can be a new size, to which the page is drawn
                 let Some(key) = event.as_key_press_event() else { continue };
-                match wish(key) {
-                    Some(Wish::Quit) => return Ok(ExitCode::SUCCESS.into()),
-                    Some(Wish::Interrupt) => return Ok(Ended::By(Cause::interrupt())),
-                    Some(Wish::Suspend) => screen.suspend().map_err(failed)?,
-                    Some(Wish::Redraw) => screen.clear().map_err(failed)?,
-                    Some(Wish::SortMembers) => view.members_by = view.members_by.next(),
-                    Some(Wish::SortMethods) => view.methods_by = view.methods_by.next(),
-                    Some(Wish::Pause) => view.is_paused = !view.is_paused,
-                    Some(Wish::Choose(step)) => {
+                match action_of(key) {
+                    Some(KeyAction::Quit) => return Ok(ExitCode::SUCCESS.into()),
+                    Some(KeyAction::Interrupt) => return Ok(Ended::By(Cause::interrupt())),
+                    Some(KeyAction::Suspend) => screen.suspend().map_err(failed)?,
+                    Some(KeyAction::Redraw) => screen.clear().map_err(failed)?,
+                    Some(KeyAction::SortMembers) => view.members_by = view.members_by.next(),
+                    Some(KeyAction::SortMethods) => view.methods_by = view.methods_by.next(),
+                    Some(KeyAction::Pause) => view.is_paused = !view.is_paused,
+                    Some(KeyAction::Choose(step)) => {
                         view.choose(&shown, step);
                         reading = next(Duration::ZERO, view.chosen.clone());
                     }
@@ -133,7 +133,7 @@ async fn watch(client: &Client, every: Duration, first: Rc<Counts>) -> Result<En
 }
 
 /// What somebody wants who has pressed a key.
-enum Wish {
+enum KeyAction {
     Quit,
     Interrupt,
     Suspend,
@@ -145,23 +145,23 @@ enum Wish {
     Choose(isize),
 }
 
-fn wish(key: KeyEvent) -> Option<Wish> {
+fn action_of(key: KeyEvent) -> Option<KeyAction> {
     // the terminal makes no signals of these keys while a program has the whole screen
     if key.modifiers.contains(KeyModifiers::CONTROL) {
         return match key.code {
-            KeyCode::Char('c') => Some(Wish::Interrupt),
-            KeyCode::Char('z') => Some(Wish::Suspend),
-            KeyCode::Char('l') => Some(Wish::Redraw),
+            KeyCode::Char('c') => Some(KeyAction::Interrupt),
+            KeyCode::Char('z') => Some(KeyAction::Suspend),
+            KeyCode::Char('l') => Some(KeyAction::Redraw),
             _ => None,
         };
     }
     match key.code {
-        KeyCode::Char('q') | KeyCode::Esc => Some(Wish::Quit),
-        KeyCode::Char('s') => Some(Wish::SortMembers),
-        KeyCode::Char('m') => Some(Wish::SortMethods),
-        KeyCode::Char(' ') => Some(Wish::Pause),
-        KeyCode::Down | KeyCode::Char('j') => Some(Wish::Choose(1)),
-        KeyCode::Up | KeyCode::Char('k') => Some(Wish::Choose(-1)),
+        KeyCode::Char('q') | KeyCode::Esc => Some(KeyAction::Quit),
+        KeyCode::Char('s') => Some(KeyAction::SortMembers),
+        KeyCode::Char('m') => Some(KeyAction::SortMethods),
+        KeyCode::Char(' ') => Some(KeyAction::Pause),
+        KeyCode::Down | KeyCode::Char('j') => Some(KeyAction::Choose(1)),
+        KeyCode::Up | KeyCode::Char('k') => Some(KeyAction::Choose(-1)),
         _ => None,
     }
 }

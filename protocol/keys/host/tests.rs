@@ -15,7 +15,7 @@ fn nid(index: usize) -> Nid {
 
 /// What the driver of a host has yet to do.
 #[derive(Clone, Debug)]
-enum Errand {
+enum PendingStep {
     /// A question is on its way, perhaps as a late copy.
     Arrive {
         from: usize,
@@ -59,7 +59,7 @@ struct HostWorld {
     chance: ChaCha8Rng,
     now: Duration,
     nodes: Vec<HostNode>,
-    errands: Vec<Errand>,
+    steps: Vec<PendingStep>,
     /// The state of each key that has one.
     states: BTreeMap<Text, u32>,
     births: u32,
@@ -75,7 +75,7 @@ impl HostWorld {
             chance: ChaCha8Rng::seed_from_u64(seed),
             now: Duration::ZERO,
             nodes: vec![founder],
-            errands: Vec::new(),
+            steps: Vec::new(),
             states: BTreeMap::new(),
             births: 0,
             moves: 0,
@@ -118,10 +118,10 @@ impl HostWorld {
         let host = self.nodes[node].host.as_mut()?;
         let result = input(host, time);
         while let Some(output) = host.next_output() {
-            self.errands.push(match output {
-                Output::Ask(member, token) => Errand::Repeat { node, member, token },
-                Output::Start(key, _, origin) => Errand::Construct { node, key, origin },
-                Output::Close(key, closing) => Errand::Finish { node, key, closing },
+            self.steps.push(match output {
+                Output::Ask(member, token) => PendingStep::Repeat { node, member, token },
+                Output::Start(key, _, origin) => PendingStep::Construct { node, key, origin },
+                Output::Close(key, closing) => PendingStep::Finish { node, key, closing },
                 Output::Lost(key, why, _) => {
                     assert!(self.has_verdicts, "{key}: {why}");
                     continue;
@@ -132,38 +132,38 @@ impl HostWorld {
         Some(result)
     }
 
-    fn run_errand(&mut self, errand: Errand, is_lossy: bool) {
-        match errand {
-            Errand::Repeat { node, member, token } => {
+    fn run_errand(&mut self, step: PendingStep, is_lossy: bool) {
+        match step {
+            PendingStep::Repeat { node, member, token } => {
                 let Some(question) = self.nodes[node].host.as_ref().and_then(|host| host.question(token)) else {
                     return;
                 };
                 let to = (0..self.nodes.len()).find(|index| nid(*index) == member).unwrap();
                 let request = Request { name: "".into(), hosting: Some(node as u64), question: question.clone() };
-                self.errands.push(Errand::Arrive { from: node, to, token, request });
+                self.steps.push(PendingStep::Arrive { from: node, to, token, request });
                 if is_lossy && self.chance.random_ratio(1, 8) {
-                    self.errands.push(errand);
+                    self.steps.push(step);
                 }
             }
-            Errand::Arrive { from, to, token, request } => {
+            PendingStep::Arrive { from, to, token, request } => {
                 let of_member = request.answer_of_member(&nid(from), &self.nodes[to].view);
                 let answer =
                     self.drive(to, |host, time| host.answer(time, nid(from), request.hosting, &request.question));
                 let is_lost = self.nodes[to].standing.is_none() || is_lossy && self.chance.random_ratio(1, 8);
-                self.errands.push(if is_lost {
-                    Errand::Repeat { node: from, member: nid(to), token }
+                self.steps.push(if is_lost {
+                    PendingStep::Repeat { node: from, member: nid(to), token }
                 } else {
-                    Errand::Return { to: from, token, answer: answer.unwrap_or(of_member) }
+                    PendingStep::Return { to: from, token, answer: answer.unwrap_or(of_member) }
                 });
             }
-            Errand::Return { to, token, answer } => {
+            PendingStep::Return { to, token, answer } => {
                 if self.drive(to, |host, time| host.note_answer(time, token, answer)) == Some(false) {
                     let member = self.nodes[to].host.as_ref().unwrap().questions[&token].0;
-                    self.errands.push(Errand::Repeat { node: to, member, token });
+                    self.steps.push(PendingStep::Repeat { node: to, member, token });
                 }
             }
-            Errand::Construct { node, key, origin } => self.construct(node, &key, origin),
-            Errand::Finish { node, key, closing } => {
+            PendingStep::Construct { node, key, origin } => self.construct(node, &key, origin),
+            PendingStep::Finish { node, key, closing } => {
                 let state = self.nodes[node].running.remove(&key).unwrap();
                 let remains = match closing {
                     Closing::Moving => Remains::State(Packed::new(&state).unwrap()),
@@ -213,9 +213,9 @@ impl HostWorld {
         let standing = self.nodes[node].standing;
         self.now += Duration::from_millis(1);
         match weights.choose_weighted(&mut self.chance, |(_, weight)| *weight).unwrap().0 {
-            "errand" if !self.errands.is_empty() => {
-                let errand = self.errands.swap_remove(self.chance.random_range(0..self.errands.len()));
-                self.run_errand(errand, true);
+            "step" if !self.steps.is_empty() => {
+                let step = self.steps.swap_remove(self.chance.random_range(0..self.steps.len()));
+                self.run_errand(step, true);
             }
             "news" => self.tell(node, other),
             "locate" => drop(self.locate(node, key)),
@@ -252,15 +252,15 @@ impl HostWorld {
                 }
                 self.tick(node);
             }
-            for errand in std::mem::take(&mut self.errands) {
-                self.run_errand(errand, false);
+            for step in std::mem::take(&mut self.steps) {
+                self.run_errand(step, false);
             }
         }
     }
 
     fn run(&mut self) {
         let usual = [
-            ("errand", 40.0),
+            ("step", 40.0),
             ("news", 10.0),
             ("locate", 10.0),
             ("tick", 4.0),
@@ -353,7 +353,7 @@ fn a_new_host_reads_a_list_of_several_pages_and_asks_nobody_for_a_new_key() {
     let new =
         (0..).map(|number| format!("new {number}")).find(|key| world.nodes[1].view.owner(hash_of(key)) == Some(nid(1)));
     world.locate(1, &new.unwrap());
-    assert!(matches!(world.errands[..], [Errand::Construct { node: 1, .. }]), "{:?}", world.errands);
+    assert!(matches!(world.steps[..], [PendingStep::Construct { node: 1, .. }]), "{:?}", world.steps);
 }
 
 #[test]
@@ -383,7 +383,7 @@ fn few_keys_stop_for_their_return_while_none_arrives() {
         world.now += Duration::from_millis(100);
         world.tick(0);
     }
-    assert_eq!(world.errands.iter().filter(|errand| matches!(errand, Errand::Finish { .. })).count(), 200);
+    assert_eq!(world.steps.iter().filter(|step| matches!(step, PendingStep::Finish { .. })).count(), 200);
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! The state of a singleton on its way from one instance to the next.
 //!
 //! ```text
-//! the instance has finished its mailbox    `save` leaves the state in the `Heritage`
+//! the instance has finished its mailbox    `save` leaves the state in the `StateSlots`
 //! its candidate                            offers that to one rival after the other, by the `Take` of keys
-//! the rival that takes it                  reads it into its own `Heritage`, and is the incumbent from then on
+//! the rival that takes it                  reads it into its own `StateSlots`, and is the incumbent from then on
 //! the next instance                        is constructed from it
 //! ```
 
@@ -36,7 +36,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 type AnyState = Box<dyn Any + Send>;
 
 /// What the instances of a singleton on one node share with their candidate.
-pub(super) struct Heritage {
+pub(super) struct StateSlots {
     /// The state that the last instance has left, or why it could not be written.
     saved: Mutex<Option<Result<Packed, String>>>,
     /// The state for the next instance.
@@ -44,14 +44,14 @@ pub(super) struct Heritage {
     read: fn(&Packed) -> Result<AnyState, String>,
 }
 
-impl Heritage {
+impl StateSlots {
     /// Creates one for states of the type `S`.
-    pub(super) fn new<S: DeserializeOwned + Send + 'static>() -> Heritage {
+    pub(super) fn new<S: DeserializeOwned + Send + 'static>() -> StateSlots {
         let read = |state: &Packed| match state.read::<S>() {
             Ok(state) => Ok(Box::new(state) as AnyState),
             Err(why) => Err(format!("it cannot be read: {why}")),
         };
-        Heritage { saved: Mutex::default(), inherited: Mutex::default(), read }
+        StateSlots { saved: Mutex::default(), inherited: Mutex::default(), read }
     }
 
     pub(super) fn save(&self, state: &impl Serialize) {
@@ -66,26 +66,26 @@ impl Heritage {
 }
 
 /// The part of a candidate that takes states and gives them on.
-pub(super) struct Custodian {
+pub(super) struct StateTransfer {
     wiring: Arc<NodeWiring>,
     gid: Gid,
     /// The name in the questions. It ends with `@`, which that of no keys does.
     name: Text,
     /// `None` if the program has not asked for moves.
-    heritage: Option<Arc<Heritage>>,
+    slots: Option<Arc<StateSlots>>,
     /// The state that this node has taken, until an instance has started with it.
     waiting: Option<(Term, Packed)>,
     /// The term of the last state that this node has taken, by which it recognizes a repeated offer.
     last_taken: Option<Term>,
 }
 
-impl Custodian {
-    pub(super) fn new(wiring: Arc<NodeWiring>, gid: Gid, name: &str, heritage: Option<Arc<Heritage>>) -> Custodian {
-        Custodian { wiring, gid, name: format!("{name}@").into(), heritage, waiting: None, last_taken: None }
+impl StateTransfer {
+    pub(super) fn new(wiring: Arc<NodeWiring>, gid: Gid, name: &str, slots: Option<Arc<StateSlots>>) -> StateTransfer {
+        StateTransfer { wiring, gid, name: format!("{name}@").into(), slots, waiting: None, last_taken: None }
     }
 
     pub(super) fn moves_state(&self) -> bool {
-        self.heritage.is_some()
+        self.slots.is_some()
     }
 
     /// Returns the term of a state that no instance has started with.
@@ -100,13 +100,13 @@ impl Custodian {
 
     /// Answers the offer of a state. `inherit` says whether the next instance can start on this node with the state of a term.
     pub(super) fn answer(&mut self, question: Question, inherit: impl FnOnce(Term) -> bool) -> Answer {
-        let (Question::Take { term, state, .. }, Some(heritage)) = (question, self.heritage.clone()) else {
+        let (Question::Take { term, state, .. }, Some(slots)) = (question, self.slots.clone()) else {
             return Answer::Refused;
         };
         if self.last_taken == Some(term) {
             return Answer::Taken;
         }
-        let read = || reading_as(Caller::new(self.wiring.clone()), || (heritage.read)(&state));
+        let read = || reading_as(Caller::new(self.wiring.clone()), || (slots.read)(&state));
         let read = as_move(|| catch_unwind(AssertUnwindSafe(read)));
         let read = match read.unwrap_or_else(|_| Err("reading it has panicked".to_owned())) {
             Ok(read) => read,
@@ -116,7 +116,7 @@ impl Custodian {
             as_move(|| drop(read));
             return Answer::Refused;
         }
-        *heritage.inherited.lock() = Some(read);
+        *slots.inherited.lock() = Some(read);
         self.waiting = Some((term, state));
         self.last_taken = Some(term);
         Answer::Taken
@@ -125,14 +125,14 @@ impl Custodian {
     /// Notes that an instance starts, whose constructor finds the state that waits.
     pub(super) fn note_start(&mut self) {
         self.waiting = None;
-        if let Some(heritage) = &self.heritage {
-            *heritage.saved.lock() = None;
+        if let Some(slots) = &self.slots {
+            *slots.saved.lock() = None;
         }
     }
 
     /// Returns the state of an instance that has finished.
     pub(super) fn take_saved(&self) -> Result<Packed, String> {
-        let saved = self.heritage.as_ref().and_then(|heritage| heritage.saved.lock().take());
+        let saved = self.slots.as_ref().and_then(|slots| slots.saved.lock().take());
         let state = saved.ok_or("its instance has stopped or panicked")??;
         match state.bytes().len() {
             0..=MAX_STATE_BYTES => Ok(state),
@@ -143,19 +143,14 @@ impl Custodian {
     /// Returns a state that no instance has started with, which this node then no longer has.
     pub(super) fn take_waiting(&mut self) -> Option<(Term, Packed)> {
         let waiting = self.waiting.take()?;
-        let read = self.heritage.as_ref().and_then(|heritage| heritage.inherited.lock().take());
+        let read = self.slots.as_ref().and_then(|slots| slots.inherited.lock().take());
         as_move(|| drop(read));
         self.last_taken = None;
         Some(waiting)
     }
 
     /// Offers a state to the rivals in their order, until one takes it. A rival that does not answer is asked until it is no rival any more.
-    pub(super) async fn bequeath(
-        &self,
-        term: Term,
-        state: Packed,
-        rivals: impl Fn() -> Vec<Nid>,
-    ) -> Result<(), String> {
+    pub(super) async fn pass_on(&self, term: Term, state: Packed, rivals: impl Fn() -> Vec<Nid>) -> Result<(), String> {
         let question = Question::Take { key: Text::default(), number: 0, term, birth: term, state };
         let request = Request { name: self.name.clone(), hosting: None, question };
         let mut refusers = Vec::new();

@@ -1,4 +1,4 @@
-//! [`Heritage`]: what a node passes on to the nodes that it spawns.
+//! [`InheritedSettings`]: what a node passes on to the nodes that it spawns.
 
 use std::{ffi::OsString, time::Duration};
 
@@ -13,7 +13,7 @@ const MIN_BYTES: usize = 64 << 10;
 
 /// The settings of a node that hold for its children, too.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Heritage {
+pub(crate) struct InheritedSettings {
     /// The keys of a configuration that does not have them.
     pub keys: Object,
     pub arguments: Vec<OsString>,
@@ -21,7 +21,7 @@ pub(crate) struct Heritage {
     pub variables: Vec<(String, String)>,
 }
 
-impl Heritage {
+impl InheritedSettings {
     pub(crate) fn add(&mut self, config: &Config) {
         let membership = &config.settings.membership;
         let names =
@@ -109,15 +109,15 @@ mod tests {
     #[test]
     fn a_child_gets_the_name_of_the_cluster_and_the_shared_options_that_are_not_the_usual_ones() {
         let mut config = Config::default();
-        let mut heritage = Heritage::default();
-        heritage.add(&config);
-        assert!(heritage.keys.is_empty() && heritage.variables.is_empty(), "{heritage:?}");
+        let mut inherited = InheritedSettings::default();
+        inherited.add(&config);
+        assert!(inherited.keys.is_empty() && inherited.variables.is_empty(), "{inherited:?}");
         config.cluster("prod").unwrap();
         config.limits.bytes = 16 << 20;
         config.settings.membership.detection = SwimConfig::paced(Duration::from_secs(3));
-        heritage.add(&config);
-        assert_eq!(heritage.keys, Object::from_iter([("cluster", "prod")]));
-        let variables = Vec::from_iter(heritage.variables.iter().map(|(name, value)| format!("{name}={value}")));
+        inherited.add(&config);
+        assert_eq!(inherited.keys, Object::from_iter([("cluster", "prod")]));
+        let variables = Vec::from_iter(inherited.variables.iter().map(|(name, value)| format!("{name}={value}")));
         assert_eq!(variables, ["CHINWAG_MAX_MESSAGE=16777216", "CHINWAG_PROBE_INTERVAL=3000ms"]);
     }
 }

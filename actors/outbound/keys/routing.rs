@@ -68,7 +68,7 @@ impl KeyAddress {
             return Ok(line);
         }
         KeyName::check_key(&self.name.key)?;
-        begin_tending(wiring)?;
+        start_router(wiring)?;
         Ok(self.line.get_or_init(|| wiring.keys.line(&self.name)))
     }
 
@@ -117,7 +117,7 @@ impl KeyAddress {
         }
         let room = state.queue().room(pacing);
         state.queue().push(Item::Letter(letter));
-        wiring.keys.summon(line);
+        wiring.keys.ensure_task(line);
         Ok(room)
     }
 
@@ -147,7 +147,7 @@ impl KeyAddress {
         call.waiting = Some(state.queue().waiting().take(client, 1).map_err(too_many)?);
         state.queue().push(Item::Call(Box::new(call)));
         line.has_new_call.notify_one();
-        wiring.keys.summon(line);
+        wiring.keys.ensure_task(line);
         Ok(Answering::Awaited(answer))
     }
 
@@ -166,17 +166,17 @@ impl KeyAddress {
 }
 
 /// Starts the task that looks after the lines of a node, unless it runs.
-pub(crate) fn begin_tending(wiring: &Arc<NodeWiring>) -> Result<(), CallError> {
-    if wiring.keys.is_tended.swap(true, Ordering::AcqRel) {
+pub(crate) fn start_router(wiring: &Arc<NodeWiring>) -> Result<(), CallError> {
+    if wiring.keys.has_router.swap(true, Ordering::AcqRel) {
         return Ok(());
     }
-    wiring.post(Box::pin(Tender(wiring.clone()).run()))
+    wiring.post(Box::pin(KeyRouter(wiring.clone()).run()))
 }
 
 /// That task. The lines end when it is dropped with its node.
-struct Tender(Arc<NodeWiring>);
+struct KeyRouter(Arc<NodeWiring>);
 
-impl Tender {
+impl KeyRouter {
     async fn run(self) {
         let wiring = &self.0;
         let mut facts = wiring.cluster.facts.changes();
@@ -188,8 +188,8 @@ impl Tender {
                 biased;
                 Ok(()) = facts.changed() => follow_hosts(wiring),
                 Ok(()) = groups.changed() => follow_hosts(wiring),
-                () = wiring.keys.has_summoned.notified() => {
-                    for line in wiring.keys.take_summoned() {
+                () = wiring.keys.needs_tasks.notified() => {
+                    for line in wiring.keys.take_without_task() {
                         spawn(LineTask { wiring: wiring.clone(), line }.run());
                     }
                 }
@@ -202,7 +202,7 @@ impl Tender {
     }
 }
 
-impl Drop for Tender {
+impl Drop for KeyRouter {
     fn drop(&mut self) {
         self.0.keys.close();
     }
@@ -234,7 +234,7 @@ impl LineTask {
             }
         }
         if line.has_refusals() {
-            wiring.keys.summon(line);
+            wiring.keys.ensure_task(line);
         }
     }
 
@@ -262,7 +262,7 @@ impl LineTask {
             _ => None,
         };
         state.charge.take_if(|_| need.is_none());
-        self.line.is_tended.store(need.is_some(), Ordering::SeqCst);
+        self.line.has_task.store(need.is_some(), Ordering::SeqCst);
         need
     }
 
