@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     declarations::Declaration,
+    edit::Audience,
     layer::{Layer, Put},
     layers::{Roster, Side},
     machine::Rosters,
@@ -142,9 +143,16 @@ impl Rosters {
 
     /// Takes a group to which an operator has added this node, in place of what it had been told alone.
     ///
+    /// An add on all nodes edits each locally put set. A node that is in its own set is then no newcomer, and copies no other one.
+    ///
     /// # Errors
     /// As [`Groups::put`].
-    pub fn receive(&mut self, mut snapshot: Snapshot, groups: &mut Groups) -> Result<(), CallError> {
+    pub fn receive(
+        &mut self,
+        mut snapshot: Snapshot,
+        audience: Audience,
+        groups: &mut Groups,
+    ) -> Result<(), CallError> {
         let gid = snapshot.gid.clone();
         self.check_room(std::slice::from_ref(&snapshot))?;
         self.note_introduction(groups);
@@ -153,11 +161,16 @@ impl Rosters {
             groups.meet(nodes.filter(|node| self.is_stranger(&node.key())));
         }
         if let Some(roster) = self.rosters.get_mut(&gid) {
-            // edits that have overtaken the snapshot stay
-            let added = snapshot.shared.latest(Some(&self.me)).max(snapshot.private.latest(Some(&self.me)));
-            roster.private.base.take_if(|base| base.stamp < added);
-            roster.private.marks.retain(|_, mark| mark.stamp > added);
-            roster.private.overruled.retain(|_, stamp| *stamp > added);
+            let is_in_own_set = roster.founding_put().is_some() && roster.private.seats(&self.me);
+            if audience == Audience::All && is_in_own_set && snapshot.shared.base.is_none() {
+                snapshot.private = Layer::default();
+            } else {
+                // edits that have overtaken the snapshot stay
+                let added = snapshot.shared.latest(Some(&self.me)).max(snapshot.private.latest(Some(&self.me)));
+                roster.private.base.take_if(|base| base.stamp < added);
+                roster.private.marks.retain(|_, mark| mark.stamp > added);
+                roster.private.overruled.retain(|_, stamp| *stamp > added);
+            }
         }
         self.take_in(snapshot, &mut |_| true, groups);
         if self.rosters[&gid].lists(&self.me, &self.declarations) { self.show(&gid, groups) } else { Ok(()) }

@@ -104,13 +104,14 @@ impl Groups {
                 return Ok(Response::Now(value(roster.to_value()?)));
             }
             "receive" => {
-                self.read_order(argument(0))?;
+                let audience = self.read_order(argument(0))?.audience;
                 let mut roster = Snapshot::from_value(argument(1), clock)?;
                 roster.change_options(|config| limit_to_sender(config, call.context.rights));
                 let is_vouched = !roster.is_restricted;
                 roster.restrict(|config| usable_options(config, is_vouched));
                 gid = roster.gid.clone();
-                self.map.change(|rosters, views| rosters.receive(roster, views).and_then(|()| views.get(&gid)))
+                self.map
+                    .change(|rosters, views| rosters.receive(roster, audience, views).and_then(|()| views.get(&gid)))
             }
             "edit" => {
                 let order = self.read_order(argument(0))?;
