@@ -154,6 +154,12 @@ groups:
         annotations:
           summary: "One call of {{ $labels.part }} in a hundred takes longer than {{ $value | humanizeDuration }}"
           description: "The database or a handler is slow, or calls queue for one key."
+      - alert: ChinwagKeyStatesLost
+        expr: sum by (instance, name) (increase(chinwag_part_events_total{name=~"keys[.].+[.](lost|unreadable|outranked)States"}[5m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} counts {{ $labels.name }}"
+          description: "The log names the keys. A host keeps an unreadable state until a version reads it, or an operator drops it."
       - alert: ChinwagEntityPublicationsLost
         expr: sum by (instance) (increase(chinwag_part_events_total{name=~"entities[.].+[.]lostPublications"}[5m])) > 0
         labels: { severity: warning }

@@ -13,6 +13,7 @@ use std::{
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
+    keys::listed_method,
     monitor::Down,
     value::{ConversionError, Object, Text, Value},
 };
@@ -297,7 +298,7 @@ impl Addressee for Offered {
     }
 
     fn name(&self, method: usize) -> Name {
-        let method = self.methods().nth(method).map(|method| method.name.clone()).unwrap_or_default();
+        let method = self.methods().nth(method).map(|method| listed_method(&method.name).into()).unwrap_or_default();
         Name { service: self.name.clone(), method }
     }
 }

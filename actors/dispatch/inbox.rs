@@ -38,6 +38,7 @@ use chinwag_protocol::{
     PeerId as _,
     call::{Call, CallError, Client, ErrorKind, Reply},
     identity::{Gid, Nid},
+    keys::listed_method,
     link::posts::{Causes, Letter, MOST_LETTERS},
     release_if_empty,
     value::{Text, memory_bytes},
@@ -603,7 +604,7 @@ impl Inbox {
             }
         }
         let Some((index, why)) = failure else { return };
-        let name = format!("{}.{}.{}", message.call.gid, message.call.service, message.method(index));
+        let name = format!("{}.{}.{}", message.call.gid, message.call.service, listed_method(message.method(index)));
         let is_skipped = is_missing(why) && self.is_for_others(message);
         // a node that ends reports its messages together
         if is_skipped || message.call.is_protocol() || why.is_refused_as(&ErrorKind::Stopping) || self.has_ended() {

@@ -11,6 +11,7 @@ use std::{
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, MAX_DEADLINE, Performed, Rights},
     identity::Gid,
+    keys::listed_method,
     packed::Packed,
     peer,
     value::Text,
@@ -402,7 +403,7 @@ impl Pipeline {
 
     /// Returns the counts of a method that an actor without a name has.
     pub(super) fn meter_of_unnamed(&self, method: &str) -> Arc<Meter> {
-        self.state.meters.of(&Gid::local(), "address", method).lasting()
+        self.state.meters.of(&Gid::local(), "address", listed_method(method)).lasting()
     }
 
     /// Reads the request of gossip or membership that a call carries, and passes it on.

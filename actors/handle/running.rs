@@ -115,7 +115,8 @@ impl NodeHandle {
     /// Returns whether the node also refuses the calls of its own program. One that drains takes them while its handlers have work.
     #[doc(hidden)]
     pub fn refuses_sends(&self) -> bool {
-        self.wiring().stage.refuses_sends()
+        let stage = &self.wiring().stage;
+        stage.refuses_sends() && !stage.takes_last_words()
     }
 
     /// Makes the node refuse every further call, as [`is_stopping`](NodeHandle::is_stopping) describes. This does not end

@@ -31,7 +31,11 @@ pub(super) fn register(wiring: &Arc<NodeWiring>, request: &[u8]) -> Result<Strin
     }
     let runs = |actor: &str| barriers.contains_key(actor) || wiring.offers.find(actor).is_some();
     // An actor is removed before the registry hears of its end. One that is found under this lock thus gets its notice.
-    let receipt = wiring.monitors.registry().register(member, registration, runs);
+    let mut receipt = wiring.monitors.registry().register(member, registration, runs);
+    if receipt.epoch.is_none() {
+        // no notice would end them, and under steady traffic no further question would either
+        receipt.absent.extend(std::mem::take(&mut barriers).into_keys());
+    }
     for (name, arrived) in barriers {
         let wiring = wiring.clone();
         spawn(async move {

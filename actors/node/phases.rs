@@ -12,7 +12,7 @@ use std::{
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind, MAX_DEADLINE, Reply},
-    lifecycle::{Input, Lifecycle, Output, Phase, Task},
+    lifecycle::{DELIVERY_TIME, Input, Lifecycle, Output, Phase, Task},
     value::Text,
 };
 use futures_util::FutureExt as _;
@@ -27,6 +27,7 @@ use crate::{
         Progress,
         part::{AnyPart, GuestPart, Parts},
     },
+    offer::KEYS_PART_PREFIX,
     request::{Invoke, Request, Response},
     runtime::{clock::Clock, errors::stopping, owner::Owner, task::spawn},
     wiring::{messages::Stop, node_wiring::NodeWiring, stage::Stage, state::NodeState},
@@ -245,6 +246,9 @@ impl Phases {
                 }
             }
             Task::HandOver(name) | Task::HandOverLast(name) => {
+                if progress.is_last() && !name.starts_with(KEYS_PART_PREFIX) {
+                    self.until_keys_have_saved(progress).await;
+                }
                 if let Some(part) = part(name) {
                     part.hand_over(progress).await?;
                 }
@@ -256,6 +260,15 @@ impl Phases {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Lets the keys of a drain's last host save their states, before the maps, entities and other parts hand over for the last time.
+    async fn until_keys_have_saved(&self, progress: &Progress) {
+        let NodeWiring { stage, time, .. } = &*self.wiring;
+        if stage.savers.unfinished() > 0 && stage.borrow().is_drain() {
+            progress.waits_for("keys to save their states");
+            stage.wait_leaving(DELIVERY_TIME, time, stage.savers.until_idle()).await;
+        }
     }
 
     fn departed(&self) {

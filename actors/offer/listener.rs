@@ -4,6 +4,7 @@ use std::{
     any::Any,
     collections::{BTreeMap, btree_map::Entry},
     sync::Arc,
+    time::Duration,
 };
 
 use chinwag_protocol::{
@@ -17,6 +18,9 @@ use futures_util::future::OptionFuture;
 use super::endpoint::Endpoint;
 use crate::{outbound::arrivals::arrival, runtime::turn::current_key, wiring::caller::Caller};
 
+/// The pause after a barrier for all actors of a node, which costs the other node a look at each of its outboxes. A guess.
+const BROAD_BARRIER_PAUSE: Duration = Duration::from_millis(20);
+
 /// A value that acts when it is dropped, as the sender of a channel does.
 type HeldValue = Arc<dyn Any + Send + Sync>;
 
@@ -28,8 +32,11 @@ pub(super) struct Listener {
 }
 
 impl Listener {
-    /// Returns the listener that the code which runs now stands for, with the identity of its mailbox if it has named one.
-    pub(super) fn current(mailbox: Option<u64>) -> Listener {
+    /// Whoever awaits a future. If that is an actor, it may take no message meanwhile, so its backlog must not hold the future up.
+    pub(super) const UNKNOWN: Listener = Listener { key: None, mailbox: None };
+
+    /// Returns the actor with a mailbox. The code that runs now may be that of its key.
+    pub(super) fn of_mailbox(mailbox: Option<u64>) -> Listener {
         Listener { key: current_key(), mailbox }
     }
 
@@ -91,6 +98,9 @@ impl BarrierTask {
             }
             wiring.queues.until_passed().await;
             drop(values);
+            if *reach == Reach::PromptActors {
+                wiring.time.clock.sleep(BROAD_BARRIER_PAUSE).await;
+            }
         }
     }
 

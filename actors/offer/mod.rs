@@ -62,6 +62,7 @@ use chinwag_protocol::{
     identity::NodeAddr,
 };
 
+pub(crate) use self::keys::KEYS_PART_PREFIX;
 pub use self::{
     address::RemoteRecipient,
     all_members::AllMembers,

@@ -69,7 +69,7 @@ impl<M: RemoteMessage> RemoteRecipient<M> {
     /// is asked once a second, tells of no restarts, and is gone once it has left several questions in a row unanswered.
     ///
     /// The future ends after the one-way messages that the actor's node had sent here are in their mailboxes. It does not wait for an actor
-    /// with a backlog, unless that is the key whose code calls this. Pass the result to an actor as a message, so that it keeps this order.
+    /// with a backlog. Pass the result to an actor as a message, so that it keeps this order.
     ///
     /// actix does not report that an actor has stopped. A node notices it at once if it has [created](super::Offer::supervised) the actor,
     /// and otherwise within a second.
@@ -132,9 +132,8 @@ impl Endpoint {
     }
 
     pub(super) fn monitor(&self) -> impl Future<Output = Down> + Send + use<> {
-        let listener = Listener::current(None);
         let end = self.until_down();
-        async move { end.await.after_messages_to(listener).await }
+        async move { end.await.after_last_messages().await }
     }
 
     /// Monitors the actor from now on, and ends as soon as this node knows. The actor's last messages may still be under way then.
@@ -160,11 +159,11 @@ pub(super) struct ActorEnd {
 }
 
 impl ActorEnd {
-    /// Returns why the actor has ended, once a listener has its last messages.
-    pub(super) async fn after_messages_to(self, listener: Listener) -> Down {
+    /// Returns why the actor has ended, once its last messages are in the mailboxes of the actors without a backlog.
+    pub(super) async fn after_last_messages(self) -> Down {
         if let Some(actor) = &self.actor {
             let (held, released) = oneshot::channel::<()>();
-            listener.hold(actor, held);
+            Listener::UNKNOWN.hold(actor, held);
             // the error says that it was dropped
             let _ = released.await;
         }

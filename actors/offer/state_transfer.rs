@@ -16,7 +16,7 @@ use std::{
 
 use chinwag_protocol::{
     identity::{Gid, Nid},
-    keys::{Answer, MAX_STATE_BYTES, Question, Request, Term, fact_key},
+    keys::{Answer, Handover, MAX_PART_BYTES, Question, Request, Term, fact_key},
     packed::Packed,
     sync::Mutex,
     value::Text,
@@ -135,8 +135,8 @@ impl StateTransfer {
         let saved = self.slots.as_ref().and_then(|slots| slots.saved.lock().take());
         let state = saved.ok_or("its instance has stopped or panicked")??;
         match state.bytes().len() {
-            0..=MAX_STATE_BYTES => Ok(state),
-            bytes => Err(format!("it has {bytes} bytes, and may have {MAX_STATE_BYTES}")),
+            0..=MAX_PART_BYTES => Ok(state),
+            bytes => Err(format!("it has {bytes} bytes, and may have {MAX_PART_BYTES}")),
         }
     }
 
@@ -151,7 +151,9 @@ impl StateTransfer {
 
     /// Offers a state to the rivals in their order, until one takes it. A rival that does not answer is asked until it is no rival any more.
     pub(super) async fn pass_on(&self, term: Term, state: Packed, rivals: impl Fn() -> Vec<Nid>) -> Result<(), String> {
-        let question = Question::Take { key: Text::default(), number: 0, term, birth: term, state };
+        let length = state.bytes().len();
+        let handover = Handover::Trial;
+        let question = Question::Take { key: Text::default(), number: 0, term, birth: term, handover, length, state };
         let request = Request { name: self.name.clone(), hosting: None, question };
         let mut refusers = Vec::new();
         let mut why = "no other candidate takes it".to_owned();

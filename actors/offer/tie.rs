@@ -59,7 +59,7 @@ use crate::{
     },
 };
 
-/// How long an end may travel until the tie breaks. A guess: far longer than a drain, and than a key takes to start.
+/// How long an end may travel until the tie breaks. A guess: far longer than a state takes to reach its next host and to start there.
 const TRAVEL_TIME: Duration = Duration::from_secs(30);
 
 /// The pause before an end tells the other one again. A guess.
@@ -182,19 +182,18 @@ impl Side {
     }
 
     fn broken(&self) -> impl Future<Output = Down> + Send + use<> {
-        let listener = Listener::current(None);
         let hold = hold_instance();
         let (tell, told) = oneshot::channel();
         // an error means that the future has been dropped
         self.listen(move |end| drop(tell.send((end, hold))));
         async move {
             let Ok((end, _hold)) = told.await else { return Down::Withdrawn };
-            end.after_messages_to(listener).await
+            end.after_last_messages().await
         }
     }
 
     fn when_broken<M: Message<Result: Send> + Send + 'static>(&self, actor: &Recipient<M>, message: M) {
-        let listener = Listener::current(mailbox_of(actor));
+        let listener = Listener::of_mailbox(mailbox_of(actor));
         let message = BreakMessage {
             fate: Arc::downgrade(&self.fate),
             message: Mutex::new(Some((actor.downgrade(), message))),

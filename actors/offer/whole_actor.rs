@@ -29,7 +29,10 @@ use super::{
     receiver::{Created, Instance, RemoteMessage},
     unnamed::{Naming, UnnamedActor},
 };
-use crate::handle::{Group, NodeHandle};
+use crate::{
+    handle::{Group, NodeHandle},
+    outbound::keys::drop_unreadable_state,
+};
 
 /// Lists the messages that an actor takes from other nodes, for its [`RemoteAddr`], its [`GroupAddr`](super::GroupAddr) and [`Offer::takes_all`].
 ///
@@ -334,6 +337,19 @@ impl<A> RemoteAddr<A> {
     #[must_use]
     pub fn if_running(&self) -> RemoteAddr<A> {
         RemoteAddr(self.0.if_running(), PhantomData)
+    }
+
+    /// Drops the state of this key if no host can [read](super::PerKey::moves_state) it, so that the next message starts the key anew. Any
+    /// other key or address stays as it is.
+    ///
+    /// # Errors
+    /// [`NoOffer`](chinwag_protocol::call::ErrorKind::NoOffer) if the name has no host, and
+    /// [`Busy`](chinwag_protocol::call::ErrorKind::Busy) if the hosts have not answered by the deadline.
+    pub async fn drop_unreadable_state(&self) -> Result<(), CallError> {
+        match &self.0.to.key {
+            Some(key) => drop_unreadable_state(self.0.caller()?, &key.name).await,
+            None => Ok(()),
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
-use chinwag_protocol::{identity::NodeAddr, keys::KeyName, monitor::barrier::Reach, value::Text};
+use chinwag_protocol::{identity::NodeAddr, keys::KeyName, monitor::barrier::Reach};
 use futures_util::{
     FutureExt as _,
     future::{BoxFuture, join_all},
@@ -38,9 +38,9 @@ pub(crate) fn arrival(wiring: &Arc<NodeWiring>, node: &NodeAddr, reach: &Reach) 
         }
         Reach::PromptActors => {
             let mut waits = Vec::new();
-            for (actor, outbox) in outboxes.of_node(node) {
-                if !outbox.is_idle() && !actor.starts_with("comm/") {
-                    waits.extend(until_arrival_or_backlog(wiring, node, actor, outbox));
+            for outbox in outboxes.busy_of_node(node) {
+                if !outbox.actor.starts_with("comm/") {
+                    waits.extend(until_arrival_or_backlog(wiring, node, outbox));
                 }
             }
             if waits.is_empty() { None } else { Some(join_all(waits).map(drop).boxed()) }
@@ -52,10 +52,9 @@ pub(crate) fn arrival(wiring: &Arc<NodeWiring>, node: &NodeAddr, reach: &Reach) 
 fn until_arrival_or_backlog(
     wiring: &Arc<NodeWiring>,
     node: &NodeAddr,
-    actor: Text,
     outbox: Arc<Outbox>,
 ) -> Option<impl Future<Output = ()> + use<>> {
-    let key = Key::of_node(node, actor);
+    let key = Key::of_node(node, outbox.actor.clone());
     let arrivals = if has_backlog(wiring, &key, &outbox) { Vec::new() } else { outbox.arrivals() };
     if arrivals.is_empty() {
         return None;

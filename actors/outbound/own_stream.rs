@@ -7,7 +7,7 @@ use std::time::Duration;
 use chinwag_protocol::{
     call::{Call, CallContext, CallError, ErrorKind},
     identity::Gid,
-    keys::KeyName,
+    keys::{KeyName, listed_method},
     link::{
         posts::{Causes, Letter, MOST_LETTERS, Post},
         shared::Verdict,
@@ -209,6 +209,7 @@ fn report_lost(reports: &Reports, target: &Target, outbox: &Outbox, count: usize
     // the instances of all keys of a name count as one actor
     let of_key = outbox.line.get().and_then(|service| KeyName::of_service(service));
     let actor = of_key.as_ref().map_or(&target.key.actor, |(key, _)| &key.name);
+    let method = listed_method(method);
     reports.messages_failed(count, MessageKind::OneWay, &format_args!("{actor}.{method} of {}", target.node), why);
 }
 

@@ -27,11 +27,13 @@ impl Drop for LastWords {
 /// Marks the sends of a future.
 pub(crate) async fn as_last_words<T>(future: impl Future<Output = T>) -> T {
     let mut future = pin!(future);
-    poll_fn(|task| {
-        let _last_words = LastWords::begin();
-        future.as_mut().poll(task)
-    })
-    .await
+    poll_fn(|task| with_last_words(|| future.as_mut().poll(task))).await
+}
+
+/// Marks the sends of a function.
+pub(crate) fn with_last_words<T>(run: impl FnOnce() -> T) -> T {
+    let _last_words = LastWords::begin();
+    run()
 }
 
 /// Returns whether a message that is sent now is marked.

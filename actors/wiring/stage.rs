@@ -42,6 +42,8 @@ pub(crate) struct Stage {
     pub residents: Arc<Residents>,
     /// What the inbox has accepted before the node began to refuse calls.
     pub earlier_in_inbox: Work,
+    /// The hostings whose keys save their states when they stop, possibly into another part of the node.
+    pub savers: Work,
     /// Whether handlers still had work when a drain began to refuse the program's sends, and how many it has refused.
     is_cut_short: AtomicBool,
     refused_sends: AtomicU64,
@@ -62,6 +64,7 @@ impl Stage {
             refuses_conversations: false.into(),
             residents: Arc::default(),
             earlier_in_inbox: Work::default(),
+            savers: Work::default(),
             is_cut_short: false.into(),
             refused_sends: 0.into(),
             has_had_last_words: false.into(),

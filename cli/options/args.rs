@@ -70,7 +70,7 @@ pub(crate) struct NodeArgs {
     /// At SIGTERM or a drain, first be not ready and serve on for this long, so that a load balancer can notice [default: 0s]
     #[arg(long, value_name = "TIME", value_parser = drain_time)]
     pub(crate) drain_delay: Option<Duration>,
-    /// Let a drain take up to this long after its delay, for calls that need more time [default: 8.5s]
+    /// Let a drain take up to this long after its delay, for calls that need more time [default: 8.5s; 5m while keys move]
     #[arg(long, value_name = "TIME", value_parser = drain_time)]
     pub(crate) drain_timeout: Option<Duration>,
     /// Tag that the node has from the start, such as rack=b; the value is JSON or else text; may be repeated

@@ -14,7 +14,8 @@ use crate::{
 /// How often the node is asked whether it still answers.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long a node may take beyond the timeout of the call: it drains within 8.5 s, and says farewell.
+/// How long a node may take beyond the timeout of the call: it drains within 8.5 s unless it states a longer time, and says
+/// farewell.
 const SHUTDOWN_TIME: Duration = Duration::from_secs(10);
 
 /// The examples of `chinwag drain`.

@@ -7,7 +7,7 @@ use std::{collections::VecDeque, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use super::wire::{Question, Request};
+use super::wire::{MAX_PART_BYTES, Question, Request};
 
 /// How many batches of one kind about one group a node has under way to a member. A guess: far fewer than a member admits.
 pub const MAX_BATCHES: usize = 128;
@@ -76,7 +76,8 @@ impl Batch {
 
     /// Returns about how long the reply can be.
     pub fn reply_bytes(&self) -> usize {
-        self.requests.iter().filter(|request| matches!(request.question, Question::Meet { .. })).count() * PAGE_BYTES
+        let is_long = |request: &&Request| matches!(request.question, Question::Meet { .. } | Question::Read { .. });
+        self.requests.iter().filter(is_long).map(bytes_of).sum()
     }
 }
 
@@ -85,7 +86,11 @@ fn bytes_of(request: &Request) -> usize {
     request.name.len()
         + match &request.question {
             Question::Meet { .. } => PAGE_BYTES,
-            Question::Holds { key, .. } | Question::Locate { key, .. } => key.len(),
+            Question::Read { .. } => MAX_PART_BYTES,
+            Question::Holds { key, .. }
+            | Question::Locate { key, .. }
+            | Question::Claim { key }
+            | Question::Discard { key } => key.len(),
             Question::Take { key, state, .. } => key.len() + state.bytes().len(),
         }
 }

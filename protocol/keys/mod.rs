@@ -8,17 +8,21 @@
 //! | `Meet` | the keys that the host holds and for which the asker ranks higher, and the hosts that it knows |
 //! | `Holds` | whether the host holds a key; if both run it, the lower term closes |
 //! | `Locate` | the address of the key's instance, or whom to ask |
-//! | `Take` | whether the host has started the key with this state |
+//! | `Take` | whether the host has taken this state |
+//! | `Read` | the next part of a large state that the host offers |
+//! | `Claim` | nothing; the host has noted that the asker holds a key out of rank |
+//! | `Discard` | as for `Locate`, once the host has dropped a state that no host can read |
 //!
-//! A key is absent, starting, open, closed (it finishes its mailbox) or stopped (its state waits to be taken). All but the first count as
-//! *held*.
+//! A key is absent, arriving (its state is on its way), starting, open, closed (it finishes its mailbox) or stopped (its state waits to be
+//! taken). All but the first count as *held*.
 //!
 //! # Why a key has one instance
 //!
 //! 1. A new host starts nothing until it has met every member, and every host that these name. A member answers only once it knows the
 //!    asker as a host. Of two new hosts that share a member, one therefore meets the other.
-//! 2. A host starts or takes a key only if it ranks first among the hosts that do not drain. Before a start, it asks those that have
-//!    listed the key, and draining hosts of a higher rank. Usually there are none, so a start asks nobody.
+//! 2. A host starts a key only if it ranks first among the hosts that do not drain. Before that, it asks those that have listed or claimed
+//!    the key, and draining hosts of a higher rank. Usually there are none, so a start asks nobody. A host takes a state out of rank only
+//!    once each higher host has noted its claim.
 //! 3. A question is repeated until it has an answer, or its member is gone. No timeout counts as "no".
 //! 4. A host that returns from a verdict is met again, and meets again those that tell it so.
 //!
@@ -42,7 +46,7 @@ mod wire;
 pub use self::{
     batch::{Batch, MAX_BATCHES},
     host::{Closing, Config, Failure, Host, NO_HEIR, Origin, Output, Remains, Time},
-    names::{IF_RUNNING_SUFFIX, KeyName, MAX_KEY_BYTES, fact_key, hash_of, text_of},
+    names::{IF_RUNNING_SUFFIX, KeyName, MAX_KEY_BYTES, fact_key, hash_of, listed_method, text_of},
     view::{Standing, Statement, View},
-    wire::{Answer, MAX_STATE_BYTES, Question, Request, Term},
+    wire::{Answer, Handover, MAX_PART_BYTES, MAX_STATE_BYTES, Question, Request, Term},
 };

@@ -33,6 +33,11 @@ pub fn text_of<K: Serialize + ?Sized>(key: &K) -> Option<Text> {
     Some(if json.starts_with('"') { serde_json::from_str::<String>(&json).ok()? } else { json }.into())
 }
 
+/// Returns a method as the program has named it, without [`IF_RUNNING_SUFFIX`].
+pub fn listed_method(method: &str) -> &str {
+    method.strip_suffix(IF_RUNNING_SUFFIX).unwrap_or(method)
+}
+
 /// A key of a name in a group.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyName {

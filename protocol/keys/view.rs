@@ -63,6 +63,17 @@ impl View {
         self.hosts().nth(of_key(hash, self.hosts())?).copied()
     }
 
+    /// Returns the first of the hosts that do not drain and for which something holds.
+    pub(super) fn first_host(&self, hash: u64, holds: impl Fn(&Nid) -> bool) -> Option<Nid> {
+        let hosts = Vec::from_iter(self.hosts().filter(|host| holds(host)));
+        Some(*hosts[of_key(hash, hosts.iter().copied())?])
+    }
+
+    /// Returns whether a node drains.
+    pub fn has_draining(&self) -> bool {
+        self.0.values().any(|standing| matches!(standing, Standing::Draining(_)))
+    }
+
     /// Returns whether the instances of a node get messages. Those of a draining host do only if no other host can take over.
     pub fn takes_messages(&self, node: &Nid) -> bool {
         match self.0.get(node) {

@@ -7,8 +7,11 @@ use serde::{Deserialize, Serialize};
 use super::view::View;
 use crate::{envelope::bytes_of, identity::Nid, packed::Packed, value::Text};
 
-/// The largest state that moves to another host. A request of this size also passes a third member, as Base64.
-pub const MAX_STATE_BYTES: usize = 512 << 10;
+/// The largest state that moves to another host.
+pub const MAX_STATE_BYTES: usize = 64 << 20;
+
+/// The most bytes of a state in one request or answer. These also pass a third member, as Base64.
+pub const MAX_PART_BYTES: usize = 512 << 10;
 
 /// The term of an instance.
 pub type Term = crate::singleton::Term<Nid>;
@@ -22,6 +25,17 @@ pub struct Request {
     pub hosting: Option<u64>,
     /// The question.
     pub question: Question,
+}
+
+/// Why a state is offered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Handover {
+    /// The key returns to its owner. The giver keeps the state until the key has started there.
+    Return,
+    /// The giver cannot read the state, and keeps it until the key has started on any host.
+    Trial,
+    /// The giver drains. Any host takes the state as soon as it has the bytes.
+    Final,
 }
 
 /// What a node asks.
@@ -51,7 +65,7 @@ pub enum Question {
         /// For how long the asker has been asking. It is told of a constructor that has failed between two of its questions.
         waited: Duration,
     },
-    /// Offers the state of a key. The answer is [`Answer::Taken`], [`Answer::Refused`] or [`Answer::Failed`].
+    /// Offers the state of a key. The answer is [`Answer::Taken`], [`Answer::Refused`], [`Answer::Full`] or [`Answer::Failed`].
     Take {
         /// The key.
         key: Text,
@@ -61,9 +75,32 @@ pub enum Question {
         term: Term,
         /// The term in which the state began.
         birth: Term,
-        /// The state.
+        /// Why it is offered.
+        handover: Handover,
+        /// The length of the state.
+        length: usize,
+        /// The state, unless it is longer than [`MAX_PART_BYTES`].
         #[serde(with = "bytes_of")]
         state: Packed,
+    },
+    /// Asks for a part of a state that the host offers. The answer is [`Answer::Part`] or [`Answer::Refused`].
+    Read {
+        /// The key.
+        key: Text,
+        /// The term of the instance that has stopped.
+        term: Term,
+        /// Where the part begins.
+        offset: usize,
+    },
+    /// Says that the asker holds a key for which the host ranks higher. The answer is [`Answer::Noted`].
+    Claim {
+        /// The key.
+        key: Text,
+    },
+    /// Drops the state of a key if no host can read it. The answers are those for a `Locate` that may not start the key.
+    Discard {
+        /// The key.
+        key: Text,
     },
 }
 
@@ -72,7 +109,12 @@ impl Question {
     pub fn key(&self) -> Option<&Text> {
         match self {
             Question::Meet { .. } => None,
-            Question::Holds { key, .. } | Question::Locate { key, .. } | Question::Take { key, .. } => Some(key),
+            Question::Holds { key, .. }
+            | Question::Locate { key, .. }
+            | Question::Take { key, .. }
+            | Question::Read { key, .. }
+            | Question::Claim { key }
+            | Question::Discard { key } => Some(key),
         }
     }
 }
@@ -104,13 +146,17 @@ pub enum Answer {
     },
     /// Another host knows more.
     Ask(Nid),
-    /// The host has started the key with the state, or runs it already.
+    /// The host has taken the state, or runs the key already.
     Taken,
+    /// A part of a state.
+    Part(#[serde(with = "bytes_of")] Packed),
+    /// The host has noted the claim.
+    Noted,
     /// The node is not the one to start the key.
     Refused,
     /// The host has as many instances as it may have.
     Full(u64),
-    /// The constructor has failed for this reason.
+    /// The constructor has failed, or the state cannot be read, for this reason.
     Failed(String),
 }
 
@@ -123,7 +169,11 @@ impl Request {
                 Answer::Met { keys: Vec::new(), has_more: false, holders: view.holders().copied().collect() }
             }
             Question::Holds { .. } => Answer::Absent,
-            Question::Locate { .. } | Question::Take { .. } => Answer::Refused,
+            // a later hosting meets the asker first
+            Question::Claim { .. } => Answer::Noted,
+            Question::Locate { .. } | Question::Take { .. } | Question::Read { .. } | Question::Discard { .. } => {
+                Answer::Refused
+            }
         }
     }
 }

@@ -204,6 +204,7 @@ pub struct Lifecycle {
     drain_time: Duration,
     /// Progress raises `drain_time` up to this.
     longest_drain: Duration,
+    is_stopped: bool,
 }
 
 impl Lifecycle {
@@ -222,6 +223,7 @@ impl Lifecycle {
             delay: Duration::ZERO,
             drain_time: DRAIN_TIME,
             longest_drain: LONGEST_DRAIN,
+            is_stopped: false,
         }
     }
 
@@ -246,6 +248,11 @@ impl Lifecycle {
     /// Returns whether the node drains and its delay has passed, or it stops, or has ended.
     pub fn has_begun_to_end(&self) -> bool {
         matches!(self.phase, Phase::Draining | Phase::Ended) && !self.running.contains_key(&Task::Delay)
+    }
+
+    /// Returns whether the node has the time of a drain to hand over, and not that of a stop or a leave.
+    pub fn is_drain(&self) -> bool {
+        self.phase == Phase::Draining && !self.is_stopped
     }
 
     /// Returns the phase.
@@ -308,9 +315,7 @@ impl Lifecycle {
     pub fn handle(&mut self, now: Duration, input: Input) -> Vec<Output> {
         use Phase::{CatchingUp, Draining, Ended, Left, Ready, Starting};
         let mut out = Vec::new();
-        if matches!(input, Input::Stop) {
-            self.longest_drain = Duration::ZERO;
-        }
+        self.is_stopped |= matches!(input, Input::Stop);
         match (self.phase, input) {
             (Ended, _) => {}
             (_, Input::End) => self.enter(Ended, &mut out),
@@ -359,7 +364,7 @@ impl Lifecycle {
                     departure.ends = departure.ends.min(now + STOP_TIME);
                 }
             }
-            (Draining, Input::Progress) => self.extend_drain(now),
+            (_, Input::Progress) if self.is_drain() => self.extend_drain(now),
             (_, Input::Timer) => self.expire(now, &mut out),
             (_, Input::Start | Input::Override | Input::Leave | Input::Drain | Input::Progress | Input::Stop) => {}
         }

@@ -26,7 +26,7 @@ pub const EPOCH: &str = "monitors";
 /// The most registrations and notices of a node. A guess: four for each actor that can have an address.
 pub const MAX_REGISTRATIONS: usize = 1 << 19;
 
-/// The most names that a request adds, removes or reports. A guess: about 50 kB.
+/// The most names that a request adds, removes or reports. A guess: about 50 kB, or 600 kB for the barriers of the longest keys.
 pub const MAX_NAMES: usize = 1_024;
 
 /// A request of `comm.monitor`.

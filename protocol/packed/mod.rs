@@ -120,6 +120,15 @@ impl Packed {
         read::whole(&self.0, |reader| T::deserialize(reader))
     }
 
+    /// Deserializes the state of an actor, which may have any number of values.
+    ///
+    /// # Errors
+    /// As [`read`](Packed::read).
+    #[doc(hidden)]
+    pub fn read_state<T: DeserializeOwned>(&self) -> Result<T, ConversionError> {
+        read::whole_within(&self.0, usize::MAX, |reader| T::deserialize(reader))
+    }
+
     /// Returns what [`Value::from_serialize`] makes of the message, for a receiver that takes values.
     ///
     /// # Errors

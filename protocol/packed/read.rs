@@ -39,7 +39,16 @@ const RAW_HEAD: [u8; 3] = [0xa1, 0x78, 30];
 /// inner option, and so does an older version of its type. If an option thus refuses a `Some(None)`, the item is read again, and the options
 /// of that type get the null that JSON would give them.
 pub(super) fn whole<'b, T>(bytes: &'b [u8], read: impl Fn(&mut Reader<'b>) -> Unpacked<T>) -> Unpacked<T> {
-    let Limits { depth, values, .. } = Limits::default();
+    whole_within(bytes, Limits::default().values, read)
+}
+
+/// Does the same for an item with up to so many `values`.
+pub(super) fn whole_within<'b, T>(
+    bytes: &'b [u8],
+    values: usize,
+    read: impl Fn(&mut Reader<'b>) -> Unpacked<T>,
+) -> Unpacked<T> {
+    let depth = Limits::default().depth;
     let mut flat_options = Vec::new();
     loop {
         let mut reader = Reader { rest: bytes, levels: depth, values, flat_options, suspect: None, last_option: None };

@@ -16,7 +16,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{
     host::{Plan, keep_hosting},
     instance::{KeyInstance, Moving, Recipe, State, Unwritten},
-    status::{Hostings, resume},
+    status::{Hostings, KEYS_PART_PREFIX, resume},
     threads::Threads,
     unanswered::with_revocable,
 };
@@ -212,9 +212,12 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
     /// `save` runs after the instance's last message, and just before its `stopped`. `restore` then constructs the next instance, before
     /// its `started`. Either can leave a note in the actor that tells these two of the move. Timers and other futures of the context end.
     ///
-    /// Addresses in the state work on the next host. A state may have 512 KiB. In a drain, one that is larger, or cannot be written or read,
-    /// is lost, and is reported with its key. So are the states of the last host, unless it has [`before_stop`](PerKey::before_stop), and a
-    /// state whose `save` panics.
+    /// Addresses in the state work on the next host. A state may have 64 MiB. It goes to the first host that has room and can read it. If
+    /// none can read it, one keeps its bytes, and the key's messages fail until a host can, or the state is
+    /// [dropped](crate::offer::RemoteAddr::drop_unreadable_state).
+    ///
+    /// A drain loses a state that is larger, cannot be written, or finds no room, and reports its key. So are the states of the last host
+    /// lost, unless it has [`before_stop`](PerKey::before_stop), and a state whose `save` panics.
     ///
     /// Keys whose states move also return to their owners, once the hosts have stayed the same for 30 s. An instance that owes answers
     /// stays until it has given them. If the move fails, `restore` starts the key again where it was.
@@ -236,8 +239,8 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
 
     /// The same as [`moves_state`](PerKey::moves_state), with a constructor that can wait and fail.
     ///
-    /// A drain tries it three times. After a key has failed to return to its owner, its host tries it for ten minutes, or once if the
-    /// state cannot be written. No further key returns meanwhile. Then the state is lost, and is reported with its key.
+    /// A host with the only copy of a state tries it for ten minutes, or once if the state cannot be written. No key returns from that
+    /// host to its owner meanwhile. Then the state is lost, and is reported with its key.
     pub fn moves_state_async<S, E, F>(
         mut self,
         save: impl Fn(&mut A) -> S + Send + Sync + 'static,
@@ -255,12 +258,14 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
         };
         let restore = move |key, term, state| {
             let state = match state {
-                State::Written(state) => state.read().map_err(|why| format!("its state cannot be read: {why}"))?,
+                State::Written(state) => {
+                    state.read_state().map_err(|why| format!("its state cannot be read: {why}"))?
+                }
                 State::Unwritten(state) => *state.downcast().map_err(|_| "its state has another type")?,
             };
             Ok(restore(key, term, state).map(as_text).boxed_local())
         };
-        let discard = |state: &Packed| drop(state.read::<S>());
+        let discard = |state: &Packed| drop(state.read_state::<S>());
         self.recipe.moving = Some(Moving { save: Box::new(save), restore: Box::new(restore), discard });
         self
     }
@@ -315,7 +320,8 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
         self
     }
 
-    /// Makes this node one of the hosts, until it drains, leaves the group or [resigns](Group::resign).
+    /// Makes this node one of the hosts, until it drains, leaves the group or [resigns](Group::resign). On a node that has joined, this
+    /// returns once each member knows of the new host or was declared failed.
     ///
     /// # Errors
     /// [`ErrorKind::UnknownGroup`], [`ErrorKind::BadArgument`] if this node is not in the group, a name is not valid or there is no
@@ -338,9 +344,11 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
         let is_hosted =
             || CallError::new(ErrorKind::Reserved, format!("this node hosts the keys of {name} in {gid} already"));
         let hosting = hostings.add(&fact).ok_or_else(is_hosted)?;
-        let part_name = format!("keys.{gid}.{name}");
+        let part_name = format!("{KEYS_PART_PREFIX}{gid}.{name}");
         let config = Config::new(recipe.moving.is_some(), max_instances);
-        let plan = Plan { gid, name, recipe: Arc::new(recipe), listed, methods, config, min_members, threads };
+        let saves_state = recipe.before_stop.is_some();
+        let plan =
+            Plan { gid, name, recipe: Arc::new(recipe), saves_state, listed, methods, config, min_members, threads };
         let of_node = wiring.clone();
         let of_name = hosting.clone();
         wiring.post(Box::pin(async move { drop(spawn(keep_hosting(of_node, plan, of_name))) }))?;

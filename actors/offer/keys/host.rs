@@ -52,6 +52,8 @@ pub(super) struct Plan {
     pub gid: Gid,
     pub name: Text,
     pub recipe: Arc<dyn AnyRecipe>,
+    /// Whether the instances have a `before_stop`.
+    pub saves_state: bool,
     /// The names of the messages that the program has listed, and all methods of an instance.
     pub listed: Vec<String>,
     pub methods: Arc<[Method]>,
@@ -225,6 +227,7 @@ impl HostTask {
         let mut facts = wiring.cluster.facts.changes();
         let mut groups = wiring.cluster.group_changes.subscribe();
         let mut tick_at = Instant::now();
+        let _saving = plan.saves_state.then(|| wiring.stage.savers.begin());
         self.follow().await;
         while !machine.borrow().is_draining() || machine.borrow().held() > 0 {
             // The view comes first, so that the host knows that it drains before it answers anybody who does.
@@ -337,6 +340,9 @@ impl HostTask {
         }
         let Request { hosting, question, .. } = &asked.request;
         let answer = self.shared.machine.borrow_mut().answer(self.shared.time(), asked.from, *hosting, question);
+        if matches!(answer, Answer::Part(_)) {
+            self.shared.wiring.stage.note_progress();
+        }
         match answer {
             Answer::Later => self.waiting.entry(question.key().cloned()).or_default().push(asked),
             // an error means that the asker no longer waits
@@ -455,6 +461,12 @@ impl HostTask {
                         self.answer(asked);
                     }
                 }
+                Output::Unreadable(key, why) => {
+                    let name = self.name_of(&key);
+                    log::warn!(target: "chinwag::keys", "no host can use the state of {name}, so this one keeps it: {why}");
+                    self.hosting.figures.send_modify(|figures| figures.unreadable += 1);
+                    self.pending.add(shared.wiring.time.now(), &key, "without a host that can use its state");
+                }
                 Output::Lost(key, why, state) => {
                     self.report_loss(&key, &why);
                     self.unwritten.remove(&key);
@@ -509,7 +521,8 @@ impl HostTask {
         let Some((_, kept)) = self.instances.get(&key).cloned() else { return };
         let name = self.name_of(&key);
         if closing == Closing::Outranked {
-            log::warn!(target: "chinwag::keys", "{name} has also run in a higher term, so its instance here stops");
+            log::warn!(target: "chinwag::keys", "{name} has also run in a higher term, so its instance here stops, and its state ends");
+            self.hosting.figures.send_modify(|figures| figures.outranked += 1);
         }
         let shared = self.shared.clone();
         self.pending.add(shared.wiring.time.now(), &key, "stopping");

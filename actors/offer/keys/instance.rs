@@ -41,6 +41,7 @@ use crate::{
     },
     runtime::{
         instance::{ActorInstance, InstanceEnd},
+        last_words::{as_last_words, with_last_words},
         lasting_mailbox::LastingMailbox,
         residents::{Dismissal, Residence, Resident},
         turn::KeyTurn,
@@ -399,6 +400,7 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
         } else if recipe.moving.is_some() && closing == Closing::Draining {
             ending = Ending::Lost(NO_HEIR.to_owned());
         }
+        wiring.stage.note_progress();
         self.turn.set_moving(closing == Closing::Moving);
         let last_step = move |actor: &mut A, context: &mut Context<A>, done: oneshot::Sender<_>| {
             let moving = recipe.moving.as_ref().filter(|_| closing == Closing::Moving);
@@ -437,12 +439,16 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
 }
 
 impl<A: Actor<Context = Context<A>>> Recipe<A> {
-    /// Runs `before_stop`. The actor handles nothing else meanwhile.
+    /// Runs `before_stop`. The actor handles nothing else meanwhile, and a node that drains still takes what the hook sends.
     fn run_hook(&self, actor: &mut A, context: &mut Context<A>, done: oneshot::Sender<Result<(), String>>) {
         let Some(hook) = &self.before_stop else { return };
         let panicked = || Err("it has panicked".to_owned());
-        let Ok(saving) = catch_unwind(AssertUnwindSafe(|| hook(actor))) else { return drop(done.send(panicked())) };
-        let saving = AssertUnwindSafe(saving).catch_unwind().map(move |saved| saved.unwrap_or_else(|_| panicked()));
+        let Ok(saving) = catch_unwind(AssertUnwindSafe(|| with_last_words(|| hook(actor)))) else {
+            return drop(done.send(panicked()));
+        };
+        let saving = AssertUnwindSafe(as_last_words(saving))
+            .catch_unwind()
+            .map(move |saved| saved.unwrap_or_else(|_| panicked()));
         context.wait(wrap_future::<_, A>(saving).map(|saved, _, _| drop(done.send(saved))));
     }
 }

@@ -18,4 +18,5 @@ mod threads;
 mod unanswered;
 
 pub(super) use self::status::Hostings;
+pub(crate) use self::status::KEYS_PART_PREFIX;
 pub use self::{definition::PerKey, instance::KeyInstance};

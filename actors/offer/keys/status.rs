@@ -21,6 +21,9 @@ use crate::{
     wiring::node_wiring::NodeWiring,
 };
 
+/// The beginning of the name of each [`KeysPart`].
+pub(crate) const KEYS_PART_PREFIX: &str = "keys.";
+
 /// What the lifecycle or the program wants of a host.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum HostingGoal {
@@ -58,6 +61,9 @@ pub(super) struct Figures {
     pub failed_starts: u64,
     pub moves: u64,
     pub lost: u64,
+    /// How often no host could read a state, and how many instances have stopped because another one had a higher term.
+    pub unreadable: u64,
+    pub outranked: u64,
     /// The first state that was lost since the lifecycle last asked for a hand-over.
     pub first_loss: Option<String>,
     /// How many states have been lost since then, with that one.
@@ -78,12 +84,12 @@ impl Hosting {
         self.has_requests.notify_one();
     }
 
-    /// Waits until the node says that it hosts the name, or has a reason not to.
+    /// Waits until each member knows that the node hosts the name, or the node has a reason not to.
     pub(super) async fn until_begun(&self, wiring: &NodeWiring) {
         let mut figures = self.figures.subscribe();
         tokio::select! {
             biased;
-            () = figures.wait_for(|figures| figures.is_stated || figures.is_outside).map(drop) => {}
+            () = figures.wait_for(|figures| figures.is_stated && figures.unmet.is_none() || figures.is_outside).map(drop) => {}
             () = wiring.stage.until(|lifecycle| !matches!(lifecycle.phase(), Phase::CatchingUp | Phase::Ready)) => {}
         }
     }
@@ -204,6 +210,8 @@ impl Part for KeysPart {
         report.count("failedStarts", figures.failed_starts);
         report.count("moves", figures.moves);
         report.count("lostStates", figures.lost);
+        report.count("unreadableStates", figures.unreadable);
+        report.count("outrankedStates", figures.outranked);
         if let Some(trouble) = figures.trouble {
             report.trouble(trouble);
         }

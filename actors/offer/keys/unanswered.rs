@@ -34,16 +34,16 @@ use crate::{
 #[derive(Default)]
 pub(super) struct UnansweredMessages {
     pub work: Work,
-    /// How many have ever come, which numbers them.
-    count: AtomicUsize,
-    /// Those that start nothing, each with its number and what takes it back.
+    /// How many have ever come that may start the key.
+    starting: AtomicUsize,
+    /// Those that start nothing, each with that count at its arrival, and with what takes it back.
     revocable: Mutex<VecDeque<(usize, oneshot::Sender<()>)>>,
 }
 
 impl UnansweredMessages {
     /// Counts a message until the result is dropped.
     pub(super) fn begin(&self) -> WorkToken {
-        self.count.fetch_add(1, Ordering::Relaxed);
+        self.starting.fetch_add(1, Ordering::Relaxed);
         self.work.begin()
     }
 
@@ -56,25 +56,24 @@ impl UnansweredMessages {
             let living = revocable.len();
             revocable.reserve(living);
         }
-        revocable.push_back((self.count.load(Ordering::Relaxed) - 1, revoke));
+        revocable.push_back((self.starting.fetch_sub(1, Ordering::Relaxed) - 1, revoke));
         revoked
     }
 
     /// Takes back the messages that start nothing from the front of a mailbox with `length` messages, whose actor has stopped. Returns
     /// whether one is left that starts the key. Those behind it find the key running.
     pub(super) fn revoke_until_start(&self, length: usize) -> bool {
-        let count = self.count.load(Ordering::Relaxed);
-        // the mailbox can also have messages that have not come by the key's address
-        let mut front = count - self.work.unfinished().min(length);
         let mut revocable = std::mem::take(&mut *self.revocable.lock());
         revocable.retain(|(_, revoke)| !revoke.is_closed());
-        while let Some((number, revoke)) = revocable.pop_front_if(|(number, _)| *number <= front) {
-            front += usize::from(number == front);
+        // the mailbox can also have messages that have not come by the key's address
+        let waiting = self.work.unfinished().min(length).saturating_sub(revocable.len());
+        let handled = self.starting.load(Ordering::Relaxed).saturating_sub(waiting);
+        while let Some((_, revoke)) = revocable.pop_front_if(|(earlier, _)| *earlier <= handled) {
             // an error means that the caller has just given up
             let _ = revoke.send(());
         }
         *self.revocable.lock() = revocable;
-        front < count
+        waiting > 0
     }
 }
 

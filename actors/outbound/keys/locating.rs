@@ -10,6 +10,8 @@ use chinwag_protocol::{
     value::Text,
 };
 
+use tokio::time::timeout_at;
+
 use super::asking::ask;
 use crate::{
     cluster::providers::is_unnamed,
@@ -91,6 +93,25 @@ pub(crate) async fn locate(
     name: &KeyName,
     may_start: bool,
 ) -> Result<Option<Located>, CallError> {
+    ask_hosts(wiring, name, |waited| Question::Locate { key: name.key.clone(), may_start, waited }).await
+}
+
+/// Drops the state of a key if no host can read it.
+///
+/// # Errors
+/// As [`locate`], and [`ErrorKind::Busy`] if the hosts have not answered by the caller's deadline.
+pub(crate) async fn drop_unreadable_state(caller: &Caller, name: &KeyName) -> Result<(), CallError> {
+    let discarding = ask_hosts(caller.wiring(), name, |_| Question::Discard { key: name.key.clone() });
+    let late = || CallError::new(ErrorKind::Busy, format!("the hosts have not said in time who has {name}"));
+    timeout_at(caller.time_limit().instant(), discarding).await.map_err(|_| late())?.map(drop)
+}
+
+/// Follows the answers to a question that is made from the time since the first one, until a host has the key or none does.
+async fn ask_hosts(
+    wiring: &Arc<NodeWiring>,
+    name: &KeyName,
+    question: impl Fn(Duration) -> Question,
+) -> Result<Option<Located>, CallError> {
     KeyName::check_key(&name.key)?;
     if Caller::new(wiring.clone()).is_joining() {
         Box::pin(wiring.stage.until(|lifecycle| lifecycle.phase() != Phase::Starting)).await;
@@ -110,8 +131,7 @@ pub(crate) async fn locate(
         let Some((asked, node)) = asked.and_then(|asked| Some((asked, hosts.nodes.get(&asked)?))) else {
             return Err(hosts.no_host());
         };
-        let waited = wiring.time.now().saturating_sub(began);
-        let question = Question::Locate { key: name.key.clone(), may_start, waited };
+        let question = question(wiring.time.now().saturating_sub(began));
         let answer = tokio::select! {
             biased;
             answer = ask(wiring, node, &name.gid, Request { name: name.name.clone(), hosting: None, question }) => answer,

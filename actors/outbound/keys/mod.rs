@@ -15,7 +15,7 @@ mod sending;
 
 pub(crate) use self::{
     asking::{answer, ask},
-    locating::{follow_hosts, locate},
+    locating::{drop_unreadable_state, follow_hosts, locate},
     plain_calls::call_plainly,
     routing::{KeyAddress, start_router, waiting_lines},
 };

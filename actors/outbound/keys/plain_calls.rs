@@ -12,10 +12,11 @@ use chinwag_protocol::{
     value::Value,
 };
 
-use super::routing::KeyAddress;
+use super::{locating::drop_unreadable_state, routing::KeyAddress};
 use crate::{cluster::providers::is_method_of_keys, runtime::errors::unknown_method, wiring::caller::Caller};
 
-/// Runs a call on a name whose members host keys. `start: false` keeps it from starting the key.
+/// Runs a call on a name whose members host keys. `start: false` keeps it from starting the key, and `dropUnreadable: true`
+/// first drops a state that no host can read.
 pub(crate) async fn call_plainly(caller: &Caller, call: &Call) -> Reply {
     let method = format!("{}.{}", call.service, call.method);
     let malformed = |why: &dyn std::fmt::Display| CallError::argument(&method, 1, "call", why);
@@ -27,15 +28,20 @@ pub(crate) async fn call_plainly(caller: &Caller, call: &Call) -> Reply {
         )));
     };
     if let Value::Object(fields) = argument
-        && let Some(unknown) = fields.keys().find(|field| !["key", "message", "start", "id"].contains(field))
+        && let Some(unknown) =
+            fields.keys().find(|field| !["key", "message", "start", "dropUnreadable", "id"].contains(field))
     {
-        return Err(malformed(&format_args!("unknown field {unknown:?}, expected key, message or start")));
+        return Err(malformed(&format_args!(
+            "unknown field {unknown:?}, expected key, message, start or dropUnreadable"
+        )));
     }
-    let may_start = match argument.get("start") {
-        None | Some(Value::Undefined | Value::Boolean(true)) => true,
-        Some(Value::Boolean(false)) => false,
-        Some(_) => return Err(malformed(&"start: expected true or false")),
+    let flag = |name: &str| match argument.get(name) {
+        None | Some(Value::Undefined) => Ok(None),
+        Some(Value::Boolean(is_set)) => Ok(Some(*is_set)),
+        Some(_) => Err(malformed(&format_args!("{name}: expected true or false"))),
     };
+    let may_start = flag("start")?.unwrap_or(true);
+    let drops_unreadable = flag("dropUnreadable")?.unwrap_or(false);
     if argument.get("id").is_some_and(|id| !id.is_nullish()) {
         return Err(malformed(&"only an entity remembers the id of a call"));
     }
@@ -46,6 +52,9 @@ pub(crate) async fn call_plainly(caller: &Caller, call: &Call) -> Reply {
     let message = Packed::new(argument.get("message").unwrap_or(&Value::Null)).map_err(|why| malformed(&why))?;
     let service = KeyName { gid: call.gid.clone(), name: call.service.clone(), key: key.into() }.service(may_start);
     let address = KeyAddress::of_service(&service).ok_or_else(|| malformed(&"its names are not valid"))?;
+    if drops_unreadable {
+        drop_unreadable_state(caller, &address.name).await?;
+    }
     let passed = Call::new(Gid::local(), service, call.method.clone(), Vec::new()).within(caller.context()?);
     address.call(caller.wiring(), passed, message, None)?.await?.to_reply()
 }

@@ -7,7 +7,7 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{Call, CallError, Client, ErrorCode, ErrorKind},
+    call::{Call, CallError, Client, ErrorCode, ErrorKind, MAX_DEADLINE},
     identity::Nid,
     keys::{IF_RUNNING_SUFFIX, KeyName},
     link::{Lane, posts::Letter},
@@ -16,7 +16,7 @@ use chinwag_protocol::{
 use futures_util::future::{OptionFuture, join_all};
 use tokio::{
     sync::oneshot,
-    time::{Instant, sleep_until, timeout_at},
+    time::{Instant, sleep_until},
 };
 
 use super::{
@@ -221,20 +221,38 @@ impl LineTask {
             Box::pin(self.leave_instance()).await;
         }
         while let Some(may_start) = self.next_need() {
-            let locating = timeout_at(wiring.time.clock.after(PATIENCE), self.locate_idle(may_start));
+            let locating = async {
+                tokio::select! {
+                    biased;
+                    located = self.locate_idle(may_start) => Some(located),
+                    () = self.until_given_up() => None,
+                }
+            };
             match self.expiring(locating, |state| state.waiting.is_none()).await {
-                Some(Ok(Ok(Some(instance)))) => self.open(instance),
-                Some(Ok(Ok(None))) => {
+                Some(Some(Ok(Some(instance)))) => self.open(instance),
+                Some(Some(Ok(None))) => {
                     let why = CallError::new(ErrorKind::NoOffer, format!("{} does not run", line.name));
                     self.fail_first(|item| !may_start_with(item), &why.with_code(ErrorCode::KeyNotRunning));
                 }
-                Some(Ok(Err(why))) => self.fail_first(|_| true, &why),
-                Some(Err(_)) => self.fail_first(|_| true, &self.too_late()),
+                Some(Some(Err(why))) => self.fail_first(|_| true, &why),
+                Some(None) => self.fail_first(|_| true, &self.too_late()),
                 None => {}
             }
         }
         if line.has_refusals() {
             wiring.keys.ensure_task(line);
+        }
+    }
+
+    /// Waits until one-way messages have waited long enough. A host that drains may still work off the key's mailbox.
+    async fn until_given_up(&self) {
+        let LineTask { wiring, line } = self;
+        let latest = wiring.time.now() + MAX_DEADLINE;
+        loop {
+            wiring.time.clock.sleep(PATIENCE).await;
+            if wiring.time.now() >= latest || !hosts_of(wiring, &line.name.gid, &line.name.name).view.has_draining() {
+                return;
+            }
         }
     }
 

@@ -4,7 +4,7 @@ use std::{fmt, sync::Arc};
 
 use chinwag_protocol::{
     call::{CallError, ErrorCode},
-    keys::{IF_RUNNING_SUFFIX, KeyName},
+    keys::{IF_RUNNING_SUFFIX, KeyName, listed_method},
 };
 use tokio::{sync::oneshot, time::Instant};
 
@@ -85,7 +85,10 @@ impl fmt::Debug for CallOfLine {
 impl SecondChance for CallOfLine {
     fn take(self: Box<CallOfLine>, replier: Replier, mut why: CallError) {
         // the host knows the instance by a name that means nothing to the caller
-        why.message = why.message.replace(self.instance.key.actor.as_str(), &self.line.name.actor());
+        why.message = why
+            .message
+            .replace(self.instance.key.actor.as_str(), &self.line.name.actor())
+            .replace(IF_RUNNING_SUFFIX, "");
         // later messages may have started the key again, and this one must not come after them
         if !is_gone(&why) || why.has_code(ErrorCode::KeyNotRunning) {
             return replier.reply(Err(why));
@@ -103,7 +106,7 @@ impl SecondChance for CallOfLine {
 pub(super) fn fail(wiring: &NodeWiring, name: &KeyName, item: Item, why: &CallError) {
     match item {
         Item::Letter(Outgoing { letters, .. }) => {
-            let method = format_args!("{}.{} of {}", name.name, letters.first().method, name.gid);
+            let method = format_args!("{}.{} of {}", name.name, listed_method(&letters.first().method), name.gid);
             wiring.reports.messages_failed(letters.count(), MessageKind::OneWay, &method, why);
         }
         Item::Call(call) => call.replier.reply(Err(why.clone())),

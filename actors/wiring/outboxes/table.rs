@@ -143,7 +143,15 @@ impl Outboxes {
 
     /// Returns receivers that resolve once the one-way messages that wait for the actors of a node have arrived or are lost.
     pub(crate) fn arrivals_at(&self, node: &NodeAddr) -> Vec<oneshot::Receiver<()>> {
-        self.of_node(node).iter().flat_map(|(_, outbox)| outbox.arrivals()).collect()
+        self.busy_of_node(node).iter().flat_map(|outbox| outbox.arrivals()).collect()
+    }
+
+    /// Returns the outboxes for the actors of a node in which a message waits or has no answer yet.
+    pub(crate) fn busy_of_node(&self, node: &NodeAddr) -> Vec<Arc<Outbox>> {
+        let first = Key::of_node(node, Text::default());
+        let boxes = self.lock();
+        let of_node = boxes.by_key.range(&first..).take_while(|(key, _)| key.has_node_of(&first));
+        of_node.map(|(_, outbox)| outbox).filter(|outbox| !outbox.is_idle()).cloned().collect()
     }
 
     /// Returns the same for the actors of all nodes.

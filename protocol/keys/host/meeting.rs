@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{
-    Host, Output,
+    Host, Output, Time,
     records::{KeyInquiry, Meeting, PeerHost},
 };
 use crate::{
@@ -36,13 +36,17 @@ impl Host {
     }
 
     /// Forgets the peers that the view has lost, and meets its new ones.
-    pub(super) fn follow_peers(&mut self) {
+    pub(super) fn follow_peers(&mut self, time: Time) {
         let view = &self.view.0;
         self.peers.retain(|nid, peer| view.get(nid).is_some_and(|standing| standing.hosting() == peer.hosting));
-        self.questions.retain(|_, (member, question)| {
+        let mut unanswered = Vec::new();
+        self.questions.retain(|token, (member, question)| {
             let stays = self.peers.contains_key(member);
-            if let (false, Question::Take { key, .. }) = (stays, question) {
-                self.unoffered.insert(key.clone());
+            match question {
+                _ if stays => {}
+                Question::Take { key, .. } => drop(self.unoffered.insert(key.clone())),
+                Question::Claim { key } | Question::Read { key, .. } => unanswered.push((key.clone(), *token)),
+                _ => {}
             }
             stays
         });
@@ -57,21 +61,30 @@ impl Host {
                     meeting: None,
                     refresh_at: Duration::MAX,
                     listed: BTreeSet::new(),
+                    claims: BTreeMap::new(),
                     inquiries: BTreeMap::new(),
                     offers: BTreeMap::new(),
                 };
                 self.peers.insert(nid, peer);
-                self.meet(nid, BTreeSet::new());
+                self.meet(nid, None);
             }
         }
         self.is_settled = self.is_settled || self.has_met_all();
+        for (key, token) in unanswered {
+            self.note_arrival_answer(time, &key, token, None);
+        }
     }
 
-    /// Asks a peer for the page after these keys, in place of any earlier question for a page.
-    fn meet(&mut self, member: Nid, keys: BTreeSet<Text>) {
+    /// Asks a peer for the page after those of a meeting, or for the first one. That replaces any earlier question for a page.
+    fn meet(&mut self, member: Nid, begun: Option<Meeting>) {
         let Some(sighting) = self.peers.get(&member).map(|peer| peer.sighting) else { return };
-        let token = self.ask(member, Question::Meet { sighting, after: keys.last().cloned() });
-        let earlier = self.peers.get_mut(&member).and_then(|peer| peer.meeting.replace(Meeting { token, keys }));
+        let after = begun.as_ref().and_then(|meeting| meeting.keys.last().cloned());
+        let token = self.ask(member, Question::Meet { sighting, after });
+        let meeting = match begun {
+            Some(meeting) => Meeting { token, ..meeting },
+            None => Meeting { token, first_token: token, keys: BTreeSet::new() },
+        };
+        let earlier = self.peers.get_mut(&member).and_then(|peer| peer.meeting.replace(meeting));
         if let Some(earlier) = earlier {
             self.questions.remove(&earlier.token);
         }
@@ -85,7 +98,7 @@ impl Host {
         {
             peer.their_sighting = Some(sighting);
             peer.is_met = false;
-            self.meet(member, BTreeSet::new());
+            self.meet(member, None);
         }
         let mut keys = Vec::new();
         let mut bytes = 0;
@@ -104,11 +117,14 @@ impl Host {
 
     pub(super) fn note_page(&mut self, now: Duration, member: Nid, page: Vec<Text>, has_more: bool) {
         let Some(peer) = self.peers.get_mut(&member) else { return };
-        let Some(Meeting { mut keys, .. }) = peer.meeting.take() else { return };
-        keys.extend(page);
+        let Some(mut meeting) = peer.meeting.take() else { return };
+        meeting.keys.extend(page);
         if has_more {
-            return self.meet(member, keys);
+            return self.meet(member, Some(meeting));
         }
+        let Meeting { mut keys, first_token, .. } = meeting;
+        keys.extend(peer.claims.iter().filter(|(_, token)| **token >= first_token).map(|(key, _)| key.clone()));
+        peer.claims.retain(|key, _| keys.contains(key));
         let held_twice = Vec::from_iter(keys.iter().filter(|key| self.keys.contains_key(*key)).cloned());
         peer.is_met = true;
         peer.refresh_at = if keys.is_empty() { Duration::MAX } else { now + REFRESH_INTERVAL };
@@ -122,7 +138,7 @@ impl Host {
     }
 
     /// Reads the lists again that are due, and forgets old offers.
-    pub(super) fn tend_peers(&mut self, now: Duration) {
+    pub(super) fn refresh_peers(&mut self, now: Duration) {
         let mut due = Vec::new();
         for (nid, peer) in &mut self.peers {
             peer.offers.retain(|_, offer| !offer.has_expired(now));
@@ -131,8 +147,21 @@ impl Host {
             }
         }
         for member in due {
-            self.meet(member, BTreeSet::new());
+            self.meet(member, None);
         }
+    }
+
+    /// Notes that a peer holds a key, although this host ranks higher.
+    pub(super) fn note_claim(&mut self, now: Duration, member: Nid, key: &Text) -> Answer {
+        let Some(peer) = self.peers.get_mut(&member) else { return Answer::Later };
+        peer.listed.insert(key.clone());
+        peer.claims.insert(key.clone(), self.last_number);
+        peer.refresh_at = peer.refresh_at.min(now + REFRESH_INTERVAL);
+        if peer.inquiries.get(key) == Some(&KeyInquiry::Cleared) {
+            peer.inquiries.remove(key);
+        }
+        self.check_rivals(key);
+        Answer::Noted
     }
 
     /// Asks those who have listed an open key, so that the lower term closes.
@@ -188,11 +217,15 @@ impl Host {
         self.outputs.push_back(Output::Changed(key));
     }
 
-    pub(super) fn note_absence(&mut self, member: Nid, key: Text) {
+    pub(super) fn note_absence(&mut self, member: Nid, key: Text, token: u64) {
         let Some(peer) = self.peers.get_mut(&member) else { return };
-        let was_listed = peer.listed.remove(&key);
-        if peer.inquiries.remove(&key).is_some() && !was_listed {
-            peer.inquiries.insert(key.clone(), KeyInquiry::Cleared);
+        let was_asked = peer.inquiries.remove(&key).is_some();
+        if peer.claims.get(&key).is_none_or(|claimed| *claimed < token) {
+            peer.claims.remove(&key);
+            let was_listed = peer.listed.remove(&key);
+            if was_asked && !was_listed {
+                peer.inquiries.insert(key.clone(), KeyInquiry::Cleared);
+            }
         }
         self.outputs.push_back(Output::Changed(key));
     }

@@ -1,10 +1,12 @@
 //! [`Host`]: the keys of one name on one node, from when the node begins to host the name until it has given up the last key.
 //!
-//! This file has the life of a key. `meeting.rs` finds out who else may hold one, and `moving.rs` gives and takes states.
+//! This file has the life of a key. `meeting.rs` finds out who else may hold one, `moving.rs` gives states to others, and
+//! `taking.rs` takes theirs.
 
 mod meeting;
 mod moving;
 mod records;
+mod taking;
 #[cfg(test)]
 mod tests;
 
@@ -13,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use self::records::{FailedStart, PeerHost, Restoring, Returning};
+use self::records::{Arrival, FailedStart, PeerHost, Restoring, Returning, StoppedState};
 use super::{
     names::hash_of,
     view::{Standing, View},
@@ -129,6 +131,8 @@ pub enum Output {
     AllChanged,
     /// The state of a key is lost for this reason. It comes along if it has been written.
     Lost(Text, String, Option<Packed>),
+    /// No host can read the state of a key, for this reason. This host keeps it.
+    Unreadable(Text, String),
 }
 
 /// A key that the host holds.
@@ -142,6 +146,7 @@ struct HeldKey {
 
 #[derive(Debug)]
 enum InstancePhase {
+    Arriving(Box<Arrival>),
     /// Its constructor runs. `giver` has brought its state, and holds the key until it hears the outcome.
     /// `closing` is set if it has to close as soon as it has started.
     Starting {
@@ -152,11 +157,7 @@ enum InstancePhase {
         address: Text,
     },
     Closed,
-    /// `failures` counts the hosts' attempts to start with the state.
-    Stopped {
-        state: Packed,
-        failures: u32,
-    },
+    Stopped(Box<StoppedState>),
 }
 
 /// The keys of one name on one node.
@@ -175,10 +176,12 @@ pub struct Host {
     keys: BTreeMap<Text, HeldKey>,
     /// The stopped keys that are on offer to nobody.
     unoffered: BTreeSet<Text>,
+    /// The stopped keys whose states no host can read. They are offered again when the hosts change.
+    unreadable: BTreeSet<Text>,
     /// The keys whose constructors have failed, each with the end of its pause.
     pauses: BTreeMap<Text, FailedStart>,
     returning: Returning,
-    /// The keys that start here again after a move has failed.
+    /// The keys that start here with the only copies of their states.
     restoring: BTreeMap<Text, Restoring>,
     questions: BTreeMap<u64, (Nid, Question)>,
     /// Numbers the questions and the sightings.
@@ -202,6 +205,7 @@ impl Host {
             peers: BTreeMap::new(),
             keys: BTreeMap::new(),
             unoffered: BTreeSet::new(),
+            unreadable: BTreeSet::new(),
             pauses: BTreeMap::new(),
             returning: Returning::Done,
             restoring: BTreeMap::new(),
@@ -260,9 +264,10 @@ impl Host {
         if !view.hosts().eq(self.view.hosts()) {
             self.returning = Returning::pass(time.now + CALM_TIME, self.highest);
         }
+        self.unoffered.extend(self.unreadable.iter().cloned());
         self.is_draining |= matches!(view.0.get(&self.me), Some(Standing::Draining(_)));
         self.view = view;
-        self.follow_peers();
+        self.follow_peers(time);
         self.close_if_draining();
         self.offer_states(time);
         self.outputs.push_back(Output::AllChanged);
@@ -292,7 +297,7 @@ impl Host {
             self.pauses.remove(&key);
             self.outputs.push_back(Output::Changed(key));
         }
-        self.tend_peers(time.now);
+        self.refresh_peers(time.now);
         self.offer_states(time);
         self.restore_states(time);
         self.return_keys(time.now, is_answering);
@@ -310,11 +315,28 @@ impl Host {
                 }
                 if self.holds(key) { Answer::Held(self.open_term(key)) } else { Answer::Absent }
             }
-            Question::Meet { .. } | Question::Take { .. } if !is_known => Answer::Later,
+            Question::Meet { .. } | Question::Take { .. } | Question::Claim { .. } if !is_known => Answer::Later,
             Question::Meet { sighting, after } => self.list_for(from, *sighting, after.as_ref()),
-            Question::Take { key, number, term, birth, state } => {
+            &Question::Take { ref key, number, term, birth, handover, length, ref state } => {
                 self.highest = self.highest.max(term.number);
-                self.take(time, from, *number, key, *birth, state)
+                let arrival = || Arrival {
+                    giver: from,
+                    handover,
+                    former_term: term,
+                    length,
+                    bytes: state.bytes().to_vec(),
+                    claims: BTreeSet::new(),
+                    reading: None,
+                };
+                self.earlier_answer(time.now, from, key, number)
+                    .unwrap_or_else(|| self.take(time, key, number, birth, arrival()))
+            }
+            Question::Read { key, term, offset } => self.part_of_state(key, *term, *offset),
+            Question::Claim { key } => self.note_claim(time.now, from, key),
+            Question::Discard { key } => {
+                self.discard(key);
+                let may_start = false;
+                self.locate(time, key, may_start, Duration::ZERO)
             }
         }
     }
@@ -337,9 +359,16 @@ impl Host {
                 self.note_page(time.now, member, keys, has_more);
             }
             (Question::Holds { key, .. }, Answer::Held(term)) => self.note_holder(member, key, term),
-            (Question::Holds { key, .. }, Answer::Absent) => self.note_absence(member, key),
-            (Question::Take { key, .. }, answer @ (Answer::Taken | Answer::Refused | Answer::Failed(_))) => {
-                self.note_fate(time, key, answer);
+            (Question::Holds { key, .. }, Answer::Absent) => self.note_absence(member, key, token),
+            (
+                Question::Take { key, handover, .. },
+                answer @ (Answer::Taken | Answer::Refused | Answer::Full(_) | Answer::Failed(_)),
+            ) => self.note_fate(time, key, (member, handover), answer),
+            (Question::Read { key, .. }, Answer::Part(part)) => {
+                self.note_arrival_answer(time, &key, token, Some(&part))
+            }
+            (Question::Read { key, .. }, Answer::Refused) | (Question::Claim { key }, Answer::Noted) => {
+                self.note_arrival_answer(time, &key, token, None);
             }
             (question, _) => {
                 self.questions.insert(token, (member, question));
@@ -355,7 +384,7 @@ impl Host {
         let (giver, closing) = match held.phase {
             InstancePhase::Starting { giver, closing } => (giver, closing),
             InstancePhase::Open { .. } => (None, None),
-            InstancePhase::Closed | InstancePhase::Stopped { .. } => return,
+            InstancePhase::Arriving(_) | InstancePhase::Closed | InstancePhase::Stopped(_) => return,
         };
         held.phase = InstancePhase::Open { address };
         self.restoring.remove(key);
@@ -369,7 +398,11 @@ impl Host {
 
     /// Notes that an instance has not started. The host still [holds](Host::holds) the key if it tries again with its state.
     pub fn note_failure(&mut self, time: Time, key: &Text, failure: &Failure) {
-        if matches!(failure, Failure::Transient(_)) && self.restore_later(time.now, key) {
+        let keeps_state = match failure {
+            Failure::Transient(_) => self.restore_later(time.now, key),
+            Failure::Unreadable(why) => self.offer_unreadable(time, key, why),
+        };
+        if keeps_state {
             return;
         }
         let Some(HeldKey { phase, term, birth, .. }) = self.keys.remove(key) else { return };
@@ -401,7 +434,10 @@ impl Host {
             InstancePhase::Starting { closing: later, .. } if matches!(closing, Closing::Stopped) => {
                 *later = Some(closing)
             }
-            InstancePhase::Starting { .. } | InstancePhase::Closed | InstancePhase::Stopped { .. } => {}
+            InstancePhase::Arriving(_)
+            | InstancePhase::Starting { .. }
+            | InstancePhase::Closed
+            | InstancePhase::Stopped(_) => {}
         }
     }
 
@@ -413,7 +449,7 @@ impl Host {
             // the key has been held all the time, so its rank does not matter
             Remains::Backlog => self.start(time, key, None, None, Origin::Backlog),
             Remains::State(state) => {
-                held.phase = InstancePhase::Stopped { state, failures: 0 };
+                held.phase = InstancePhase::Stopped(StoppedState::new(state));
                 self.offer_state(time, key);
             }
             Remains::Unwritten(why) if self.is_draining => {
@@ -450,6 +486,10 @@ impl Host {
                 InstancePhase::Open { address } if self.has_quorum => {
                     Answer::Here { address: address.clone(), birth: *birth }
                 }
+                InstancePhase::Stopped(stopped) if self.unreadable.contains(key) => Answer::Failed(format!(
+                    "no host can use its state: {}",
+                    stopped.unreadable.as_deref().unwrap_or_default()
+                )),
                 _ => Answer::Later,
             };
         }
@@ -496,6 +536,7 @@ impl Host {
 
     fn release(&mut self, key: &Text) {
         self.keys.remove(key);
+        self.unreadable.remove(key);
         self.outputs.push_back(Output::Changed(key.clone()));
     }
 

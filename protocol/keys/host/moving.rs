@@ -1,17 +1,22 @@
-//! How a host gives states to others, and takes theirs.
+//! How a host gives states to others.
+//!
+//! | the host | offers the state to | and if none takes it |
+//! |---|---|---|
+//! | returns a key | the owner | starts the key again |
+//! | cannot read the state | each other host, by rank | keeps the bytes, and fails the key's messages |
+//! | drains | each other host, by rank | loses the state |
 
 use std::{ops::Bound, time::Duration};
 
+use bytes::Bytes;
+
 use super::{
     Closing, FAILURE_PAUSE, HeldKey, Host, InstancePhase, NO_HEIR, Origin, Output, Time,
-    records::{Offer, Restoring, Returning},
+    records::{Restoring, Returning, StoppedState},
 };
 use crate::{
     identity::Nid,
-    keys::{
-        names::hash_of,
-        wire::{Answer, MAX_STATE_BYTES, Question, Term},
-    },
+    keys::wire::{Answer, Handover, MAX_PART_BYTES, MAX_STATE_BYTES, Question, Term},
     packed::Packed,
     value::Text,
 };
@@ -26,7 +31,7 @@ const MAX_UNDER_WAY: usize = 200;
 /// The pause before keys that owed answers are looked at again. A guess: the default deadline of a call.
 const PASS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How long a host tries to start a key again whose move has failed. A guess: longer than most outages of a database. After that, a state
+/// How long a host tries to start a key with the only copy of its state. A guess: longer than most outages of a database. After that, a state
 /// that its constructor always refuses no longer blocks its key.
 const RESTORING_TIME: Duration = Duration::from_mins(10);
 
@@ -35,9 +40,6 @@ const MAX_RESTORING_PAUSE: Duration = Duration::from_secs(5);
 
 /// How many keys a step looks at. A guess: they take a fraction of a millisecond.
 const MAX_SCANNED: usize = 4_096;
-
-/// How often constructors may fail with one state until a draining host gives it up. A guess.
-const MAX_FAILURES: u32 = 3;
 
 impl Host {
     /// Returns whether a step of the return is due soon.
@@ -99,7 +101,7 @@ impl Host {
             return false;
         }
         restoring.due = Some(now + (failing / 2).clamp(FAILURE_PAUSE, MAX_RESTORING_PAUSE));
-        held.phase = InstancePhase::Stopped { state: restoring.state.clone(), failures: 0 };
+        held.phase = InstancePhase::Stopped(StoppedState::new(restoring.state.clone()));
         true
     }
 
@@ -123,107 +125,125 @@ impl Host {
         }
     }
 
-    /// Offers the state of a stopped key to its owner.
+    /// Offers the only copy of a state that this host cannot read to the others. Returns false if the host has no such state.
+    pub(super) fn offer_unreadable(&mut self, time: Time, key: &Text, why: &str) -> bool {
+        let (Some(restoring), Some(held)) = (self.restoring.remove(key), self.keys.get_mut(key)) else { return false };
+        let mut stopped = StoppedState::new(restoring.state);
+        stopped.unreadable = Some(why.to_owned());
+        held.phase = InstancePhase::Stopped(stopped);
+        self.offer_state(time, key);
+        true
+    }
+
+    /// Offers the state of a stopped key to the next host that may take it.
     pub(super) fn offer_state(&mut self, time: Time, key: &Text) {
-        let Some(HeldKey { hash, term, birth, phase: InstancePhase::Stopped { state, .. } }) = self.keys.get(key)
+        let Some(&HeldKey { hash, term, birth, phase: InstancePhase::Stopped(ref stopped) }) = self.keys.get(key)
         else {
             return;
         };
-        let bytes = state.bytes().len();
-        match self.view.owner(*hash).filter(|owner| *owner != self.me) {
-            None => self.keep_or_lose(time, key, NO_HEIR.to_owned()),
-            Some(_) if bytes > MAX_STATE_BYTES => {
-                self.keep_or_lose(time, key, format!("it has {bytes} bytes, and may have {MAX_STATE_BYTES}"));
+        let handover = match stopped.unreadable {
+            _ if self.is_draining => Handover::Final,
+            Some(_) => Handover::Trial,
+            None => Handover::Return,
+        };
+        let may_take =
+            |host: &Nid| *host != self.me && !stopped.refusals.contains(&(*host, self.view.hosting_of(host), handover));
+        let next = match handover {
+            Handover::Return => self.view.owner(hash).filter(may_take),
+            Handover::Trial | Handover::Final => self.view.first_host(hash, may_take),
+        };
+        let length = stopped.state.bytes().len();
+        match next {
+            None => {
+                self.stop_offering(time, key, handover, stopped.refusal.clone().unwrap_or_else(|| NO_HEIR.to_owned()))
             }
-            Some(owner) => {
-                let number = self.last_number + 1;
-                self.ask(
-                    owner,
-                    Question::Take { key: key.clone(), number, term: *term, birth: *birth, state: state.clone() },
+            Some(_) if length > MAX_STATE_BYTES => {
+                self.stop_offering(
+                    time,
+                    key,
+                    handover,
+                    format!("it has {length} bytes, and may have {MAX_STATE_BYTES}"),
                 );
+            }
+            Some(host) => {
+                let number = self.last_number + 1;
+                let state = if length > MAX_PART_BYTES { Bytes::new().into() } else { stopped.state.clone() };
+                self.unreadable.remove(key);
+                self.ask(host, Question::Take { key: key.clone(), number, term, birth, handover, length, state });
             }
         }
     }
 
-    /// Starts a key again whose state finds no other host, unless this one drains.
-    fn keep_or_lose(&mut self, time: Time, key: &Text, why: String) {
-        if !self.is_draining {
-            return self.keep(time, key);
+    /// Deals with a state that finds no other host for this reason.
+    fn stop_offering(&mut self, time: Time, key: &Text, handover: Handover, why: String) {
+        let Some(HeldKey { phase: InstancePhase::Stopped(stopped), .. }) = self.keys.get(key) else { return };
+        match handover {
+            Handover::Return => self.keep(time, key),
+            Handover::Trial if self.unreadable.insert(key.clone()) => {
+                self.outputs.push_back(Output::Unreadable(key.clone(), stopped.unreadable.clone().unwrap_or(why)));
+                self.outputs.push_back(Output::Changed(key.clone()));
+            }
+            Handover::Trial => {}
+            Handover::Final => self.lose(key, why),
         }
-        if let Some(HeldKey { phase: InstancePhase::Stopped { state, .. }, .. }) = self.keys.get(key) {
-            self.outputs.push_back(Output::Lost(key.clone(), why, Some(state.clone())));
+    }
+
+    fn lose(&mut self, key: &Text, why: String) {
+        if let Some(HeldKey { phase: InstancePhase::Stopped(stopped), .. }) = self.keys.get(key) {
+            self.outputs.push_back(Output::Lost(key.clone(), why, Some(stopped.state.clone())));
             self.release(key);
+        }
+    }
+
+    /// Drops the state of a key if no host can read it.
+    pub(super) fn discard(&mut self, key: &Text) {
+        if self.unreadable.contains(key) {
+            self.lose(key, "no host could read it, and an operator has dropped it".to_owned());
         }
     }
 
     /// Starts a stopped key on this host.
     fn keep(&mut self, time: Time, key: &Text) {
-        let Some(HeldKey { birth, phase: InstancePhase::Stopped { state, .. }, .. }) = self.keys.get(key) else {
-            return;
-        };
+        if let Some(HeldKey { birth, phase: InstancePhase::Stopped(stopped), .. }) = self.keys.get(key) {
+            self.restore(time, key, *birth, stopped.state.clone());
+        }
+    }
+
+    /// Starts a key with the only copy of its state.
+    pub(super) fn restore(&mut self, time: Time, key: &Text, birth: Term, state: Packed) {
         let since = self.restoring.get(key).map_or(time.now, |restoring| restoring.since);
         self.restoring.insert(key.clone(), Restoring { state: state.clone(), since, due: None });
-        self.start(time, key, None, Some(*birth), Origin::State(state.clone()));
+        self.start(time, key, None, Some(birth), Origin::State(state));
     }
 
-    /// Takes the answer to an offer.
-    pub(super) fn note_fate(&mut self, time: Time, key: Text, answer: Answer) {
-        let Some(HeldKey { phase: InstancePhase::Stopped { failures, .. }, .. }) = self.keys.get_mut(&key) else {
-            return;
-        };
+    /// Answers the question for a part of the state that the instance of a term has left.
+    pub(super) fn part_of_state(&self, key: &Text, former_term: Term, offset: usize) -> Answer {
+        match self.keys.get(key) {
+            Some(HeldKey { term, phase: InstancePhase::Stopped(stopped), .. }) if *term == former_term => {
+                let state = Bytes::from(stopped.state.clone());
+                let rest = state.slice(offset.min(state.len())..);
+                Answer::Part(rest.slice(..MAX_PART_BYTES.min(rest.len())).into())
+            }
+            _ => Answer::Refused,
+        }
+    }
+
+    /// Takes a host's answer to an offer.
+    pub(super) fn note_fate(&mut self, time: Time, key: Text, (host, handover): (Nid, Handover), answer: Answer) {
+        let Some(HeldKey { phase: InstancePhase::Stopped(stopped), .. }) = self.keys.get_mut(&key) else { return };
         let why = match answer {
             Answer::Taken => return self.release(&key),
-            Answer::Failed(why) => {
-                *failures += 1;
-                why
+            Answer::Full(most) => format!("each other host has as many instances as it may have, such as {most}"),
+            Answer::Failed(why) => why,
+            _ if handover == Handover::Return => "its owner is not ready".to_owned(),
+            // the host is not ready, or this one has yet to hear that it drains
+            _ => {
+                self.unoffered.insert(key);
+                return;
             }
-            _ => String::new(),
         };
-        if self.is_draining && *failures < MAX_FAILURES {
-            self.unoffered.insert(key);
-        } else {
-            self.keep_or_lose(time, &key, why);
-        }
-    }
-
-    /// Answers the offer of a state.
-    pub(super) fn take(
-        &mut self,
-        time: Time,
-        giver: Nid,
-        number: u64,
-        key: &Text,
-        birth: Term,
-        state: &Packed,
-    ) -> Answer {
-        let Some(peer) = self.peers.get_mut(&giver) else { return Answer::Later };
-        if let Some(earlier) = peer.offers.get_mut(key).filter(|earlier| number <= earlier.number) {
-            earlier.asked_at = time.now;
-            return earlier.answer.clone();
-        }
-        let is_owner = self.is_ready() && self.view.owner(hash_of(key)) == Some(self.me);
-        let answer = match self.keys.get(key) {
-            // after a verdict, the instance that runs wins
-            Some(HeldKey { phase: InstancePhase::Open { .. }, .. }) => Answer::Taken,
-            None if is_owner && self.keys.len() >= self.config.max_keys => {
-                Answer::Failed(format!("the next host has its {} instances already", self.config.max_keys))
-            }
-            None if is_owner => {
-                self.start(time, key, Some(giver), Some(birth), Origin::State(state.clone()));
-                Answer::Later
-            }
-            Some(_) | None => Answer::Refused,
-        };
-        if let Some(peer) = self.peers.get_mut(&giver) {
-            peer.offers.insert(key.clone(), Offer { number, answer: answer.clone(), asked_at: time.now });
-        }
-        answer
-    }
-
-    /// Notes the outcome of the constructor that has got a giver's state.
-    pub(super) fn conclude_take(&mut self, giver: Option<Nid>, key: &Text, answer: Answer) {
-        if let Some(offer) = giver.and_then(|giver| self.peers.get_mut(&giver)?.offers.get_mut(key)) {
-            offer.answer = answer;
-        }
+        stopped.refusals.insert((host, self.view.hosting_of(&host), handover));
+        stopped.refusal = (handover == Handover::Final).then_some(why);
+        self.offer_state(time, &key);
     }
 }

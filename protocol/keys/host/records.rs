@@ -5,7 +5,12 @@ use std::{
     time::Duration,
 };
 
-use crate::{keys::wire::Answer, packed::Packed, value::Text};
+use crate::{
+    identity::Nid,
+    keys::wire::{Answer, Handover, Term},
+    packed::Packed,
+    value::Text,
+};
 
 /// How long a host remembers the outcome of an offer after it was last asked for it. A request lives for seconds.
 const OFFER_MEMORY: Duration = Duration::from_mins(2);
@@ -20,8 +25,10 @@ pub(super) struct PeerHost {
     pub is_met: bool,
     pub meeting: Option<Meeting>,
     pub refresh_at: Duration,
-    /// The keys that it may hold, although this host ranks higher. It gets no further such keys.
+    /// The keys that it may hold, although this host ranks higher. It claims any further such key.
     pub listed: BTreeSet<Text>,
+    /// The keys that it has claimed, each with the last token at that time. The answer to an earlier question says nothing of such a key.
+    pub claims: BTreeMap<Text, u64>,
     pub inquiries: BTreeMap<Text, KeyInquiry>,
     /// Its last offer of each key.
     pub offers: BTreeMap<Text, Offer>,
@@ -31,6 +38,8 @@ pub(super) struct PeerHost {
 #[derive(Debug)]
 pub(super) struct Meeting {
     pub token: u64,
+    /// The token of the question for the first page.
+    pub first_token: u64,
     pub keys: BTreeSet<Text>,
 }
 
@@ -48,7 +57,7 @@ pub(super) enum KeyInquiry {
 #[derive(Debug)]
 pub(super) struct Offer {
     pub number: u64,
-    /// [`Answer::Later`] while the constructor runs.
+    /// [`Answer::Later`] until the host has taken the state or refused it.
     pub answer: Answer,
     pub asked_at: Duration,
 }
@@ -56,6 +65,38 @@ pub(super) struct Offer {
 impl Offer {
     pub(super) fn has_expired(&self, now: Duration) -> bool {
         self.answer != Answer::Later && now >= self.asked_at + OFFER_MEMORY
+    }
+}
+
+/// A state on its way to this host.
+#[derive(Debug)]
+pub(super) struct Arrival {
+    pub giver: Nid,
+    pub handover: Handover,
+    /// The term of the instance that has stopped.
+    pub former_term: Term,
+    pub length: usize,
+    pub bytes: Vec<u8>,
+    /// The tokens of its claims and of its `Read` that have no answer.
+    pub claims: BTreeSet<u64>,
+    pub reading: Option<u64>,
+}
+
+/// The state of a key that has no instance.
+#[derive(Debug)]
+pub(super) struct StoppedState {
+    pub state: Packed,
+    /// The hosts that have not taken it, each with its hosting and the kind of the offer.
+    pub refusals: BTreeSet<(Nid, Option<u64>, Handover)>,
+    /// Why the last of these has not.
+    pub refusal: Option<String>,
+    /// Set if this host cannot read it.
+    pub unreadable: Option<String>,
+}
+
+impl StoppedState {
+    pub(super) fn new(state: Packed) -> Box<StoppedState> {
+        Box::new(StoppedState { state, refusals: BTreeSet::new(), refusal: None, unreadable: None })
     }
 }
 

@@ -3,7 +3,7 @@ use rand::{RngExt as _, SeedableRng as _, rngs::ChaCha8Rng, seq::IndexedRandom a
 use super::*;
 use crate::{
     identity::NodeAddr,
-    keys::wire::{MAX_STATE_BYTES, Request},
+    keys::wire::{MAX_PART_BYTES, MAX_STATE_BYTES, Request},
 };
 
 const KEYS: [&str; 3] = ["a", "b", "c"];
@@ -54,7 +54,8 @@ struct HostNode {
     running: BTreeMap<Text, u32>,
 }
 
-/// Nodes that hear of each other late, and whose requests are lost, repeated and passed. The first one never leaves.
+/// Nodes that hear of each other late, and whose requests are lost, repeated and passed. The first one never leaves, has room, and can
+/// read every state.
 struct HostWorld {
     chance: ChaCha8Rng,
     now: Duration,
@@ -65,6 +66,11 @@ struct HostWorld {
     births: u32,
     moves: u32,
     has_verdicts: bool,
+    /// The hosts that read no state, and those that have room for one key.
+    unable: BTreeSet<usize>,
+    small: BTreeSet<usize>,
+    /// The bytes that each state has beside its number.
+    padding: usize,
 }
 
 impl HostWorld {
@@ -80,6 +86,9 @@ impl HostWorld {
             births: 0,
             moves: 0,
             has_verdicts,
+            unable: BTreeSet::new(),
+            small: BTreeSet::new(),
+            padding: 0,
         };
         world.begin_hosting(0);
         world
@@ -90,7 +99,8 @@ impl HostWorld {
     }
 
     fn begin_hosting(&mut self, node: usize) {
-        self.nodes[node].host = Some(Host::new(nid(node), CONFIG));
+        let config = if self.small.contains(&node) { Config { max_keys: 1, ..CONFIG } } else { CONFIG };
+        self.nodes[node].host = Some(Host::new(nid(node), config));
         self.set_standing(node, Standing::Host(node as u64));
     }
 
@@ -126,13 +136,13 @@ impl HostWorld {
                     assert!(self.has_verdicts, "{key}: {why}");
                     continue;
                 }
-                Output::Changed(_) | Output::AllChanged => continue,
+                Output::Changed(_) | Output::AllChanged | Output::Unreadable(..) => continue,
             });
         }
         Some(result)
     }
 
-    fn run_errand(&mut self, step: PendingStep, is_lossy: bool) {
+    fn run_step(&mut self, step: PendingStep, is_lossy: bool) {
         match step {
             PendingStep::Repeat { node, member, token } => {
                 let Some(question) = self.nodes[node].host.as_ref().and_then(|host| host.question(token)) else {
@@ -166,7 +176,7 @@ impl HostWorld {
             PendingStep::Finish { node, key, closing } => {
                 let state = self.nodes[node].running.remove(&key).unwrap();
                 let remains = match closing {
-                    Closing::Moving => Remains::State(Packed::new(&state).unwrap()),
+                    Closing::Moving => Remains::State(Packed::new(&(state, "x".repeat(self.padding))).unwrap()),
                     Closing::Stopped => Remains::Backlog,
                     _ => Remains::Nothing,
                 };
@@ -179,7 +189,12 @@ impl HostWorld {
     }
 
     fn construct(&mut self, node: usize, key: &Text, origin: Origin) {
-        let brought = if let Origin::State(state) = origin { Some(state.read::<u32>().unwrap()) } else { None };
+        let brought =
+            if let Origin::State(state) = origin { Some(state.read::<(u32, String)>().unwrap().0) } else { None };
+        if brought.is_some() && self.unable.contains(&node) {
+            self.drive(node, |host, time| host.note_failure(time, key, &Failure::Unreadable("it is old".to_owned())));
+            return;
+        }
         if !self.has_verdicts {
             assert!(self.nodes.iter().all(|node| !node.running.contains_key(key)), "{key} runs twice");
             assert_eq!(brought.as_ref(), self.states.get(key), "the state of {key}");
@@ -215,7 +230,7 @@ impl HostWorld {
         match weights.choose_weighted(&mut self.chance, |(_, weight)| *weight).unwrap().0 {
             "step" if !self.steps.is_empty() => {
                 let step = self.steps.swap_remove(self.chance.random_range(0..self.steps.len()));
-                self.run_errand(step, true);
+                self.run_step(step, true);
             }
             "news" => self.tell(node, other),
             "locate" => drop(self.locate(node, key)),
@@ -245,7 +260,7 @@ impl HostWorld {
 
     /// Brings all news and all answers.
     fn settle(&mut self) {
-        for _ in 0..40 {
+        for _ in 0..80 {
             for node in 0..self.nodes.len() {
                 for other in 0..self.nodes.len() {
                     self.tell(node, other);
@@ -253,7 +268,7 @@ impl HostWorld {
                 self.tick(node);
             }
             for step in std::mem::take(&mut self.steps) {
-                self.run_errand(step, false);
+                self.run_step(step, false);
             }
         }
     }
@@ -290,10 +305,13 @@ impl HostWorld {
             match self.locate(node, key).unwrap() {
                 Answer::Here { .. } => return node,
                 Answer::Ask(next) => node = (0..self.nodes.len()).find(|index| nid(*index) == next).unwrap(),
-                _ => self.settle(),
+                _ => {
+                    self.now += FAILURE_PAUSE;
+                    self.settle();
+                }
             }
         }
-        panic!("{key} is not found");
+        panic!("{key} is not found: {:?}", self.locate(node, key));
     }
 }
 
@@ -301,7 +319,16 @@ fn check_worlds(has_verdicts: bool) {
     let mut moves = 0;
     for seed in 0..300 {
         let mut world = HostWorld::new(seed, has_verdicts);
+        if seed % 2 == 1 {
+            world.unable = BTreeSet::from_iter((1..6).filter(|_| world.chance.random()));
+            world.small = BTreeSet::from_iter((1..6).filter(|_| world.chance.random_ratio(1, 3)));
+        }
+        world.padding = if seed % 15 == 0 { MAX_PART_BYTES } else { 0 };
         world.run();
+        // a full owner starts no key
+        for host in world.nodes.iter_mut().filter_map(|node| node.host.as_mut()) {
+            host.config = CONFIG;
+        }
         assert!(world.nodes.iter().all(|node| !matches!(node.standing, Some(Standing::Draining(_)))), "seed {seed}");
         for key in KEYS {
             let found = world.find(key);
@@ -384,6 +411,29 @@ fn few_keys_stop_for_their_return_while_none_arrives() {
         world.tick(0);
     }
     assert_eq!(world.steps.iter().filter(|step| matches!(step, PendingStep::Finish { .. })).count(), 200);
+}
+
+#[test]
+fn a_state_that_no_host_can_read_stays_until_one_can_or_it_is_dropped() {
+    let mut world = joined_after(&["a".to_owned(), "b".to_owned()]);
+    world.unable.insert(1);
+    world.set_standing(0, Standing::Draining(0));
+    world.settle();
+    assert!(world.nodes[0].host.is_none());
+    for key in ["a", "b"] {
+        std::assert_matches!(world.locate(1, key), Some(Answer::Failed(why)) if why.contains("it is old"));
+    }
+
+    let time = world.time();
+    let host = world.nodes[1].host.as_mut().unwrap();
+    assert_eq!(host.answer(time, nid(1), None, &Question::Discard { key: "b".into() }), Answer::Absent);
+    std::assert_matches!(host.next_output(), Some(Output::Lost(key, ..)) if key == "b");
+
+    let view = world.nodes[1].view.clone();
+    world.nodes.push(HostNode { standing: None, view, host: None, running: BTreeMap::new() });
+    world.begin_hosting(2);
+    world.settle();
+    assert_eq!(world.nodes[2].running, BTreeMap::from([("a".into(), world.states["a"])]));
 }
 
 #[test]

@@ -4,8 +4,8 @@ use super::*;
 
 #[test]
 fn a_drain_moves_a_busy_key_and_its_messages_follow_it() {
-    // the slowest key needs longer than a drain without progress has
-    for (line_time, lines) in [(2, 8_000), (40, 1_500)] {
+    // the slower keys need longer than a drain without progress has, and than a message waits for an instance
+    for (line_time, lines) in [(2, 8_000), (40, 1_500), (300, 800)] {
         run(cluster(1), moving_rooms, async |net, journal| {
             let room = room(&net, 0, "a");
             room.send(Order::Slow(line_time * MILLISECOND)).await.unwrap();
@@ -14,10 +14,10 @@ fn a_drain_moves_a_busy_key_and_its_messages_follow_it() {
             for number in 0..lines {
                 room.do_send(Say(0, number)).unwrap();
             }
-            let call = room.with_deadline(300 * SECOND).send(Say(0, lines));
+            let call = room.with_deadline(400 * SECOND).send(Say(0, lines));
             net.advance(SECOND).await;
             net.drain(host);
-            assert!(net.until_ended(host, 60 * SECOND).await);
+            assert!(net.until_ended(host, 200 * SECOND).await);
             assert_eq!(node.not_handed_over(), BTreeMap::new());
             assert!(journal.lines_of("a", 0).len() < lines as usize, "the old host has run all");
             assert_eq!(call.await, Ok(lines + 1));
@@ -87,5 +87,18 @@ fn a_message_by_if_running_reaches_the_next_instance_only_behind_one_that_starts
         assert_eq!(before.await.map_err(|why| why.kind), Err(ErrorKind::NoOffer));
         assert_eq!(behind.await, Ok(2));
         assert_eq!(journal.lines_of("a", 0), [1, 2]);
+    });
+}
+
+#[test]
+fn a_call_by_if_running_whose_caller_has_given_up_starts_nothing() {
+    run(cluster(1), rooms, async |net, journal| {
+        let room = room(&net, 0, "a");
+        room.send(Order::StopAfter(SECOND)).await.unwrap();
+        let awaited = room.if_running().send(Say(0, 0));
+        assert!(room.if_running().with_deadline(SECOND / 4).send(Say(0, 1)).await.is_err());
+        assert_eq!(awaited.await.map_err(|why| why.kind), Err(ErrorKind::NoOffer));
+        net.advance(SECOND).await;
+        assert_eq!(journal.lock().starts, 1);
     });
 }

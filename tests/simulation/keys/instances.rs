@@ -308,7 +308,7 @@ fn a_pending_answer_costs_no_state_and_a_state_that_is_too_large_is_reported() {
         }
         let on_first = Vec::from_iter(keys.iter().filter(|key| journal.hosts_of(&net, key) == [1]));
         room(&net, 0, on_first[0]).do_send(Linger(3 * SECOND)).unwrap();
-        room(&net, 0, on_first[1]).send(Order::Grow(600 << 10)).await.unwrap();
+        room(&net, 0, on_first[1]).send(Order::Grow(65 << 20)).await.unwrap();
         let lost = room(&net, 0, on_first[1]).monitor();
         net.advance(SECOND / 10).await;
         let leaver = net.node(1);
@@ -344,7 +344,7 @@ fn keys_return_to_their_owners_after_a_rolling_restart() {
 }
 
 /// Starts each key with one line while node 1 is the only host, and then lets the others host again.
-async fn start_strays(net: &Net, journal: &Journal, keys: &[String]) {
+pub(super) async fn start_strays(net: &Net, journal: &Journal, keys: &[String]) {
     for host in [2, 3] {
         net.drain(host);
         assert!(net.until_ended(host, 10 * SECOND).await);
@@ -358,14 +358,14 @@ async fn start_strays(net: &Net, journal: &Journal, keys: &[String]) {
     }
 }
 
-async fn troubles(net: &Net, node: usize) -> String {
+pub(super) async fn troubles(net: &Net, node: usize) -> String {
     let metrics: chinwag::actors::metrics::Metrics =
         net.node(node).status().get("metrics").await.unwrap().deserialize().unwrap();
     metrics.troubles.into_values().collect()
 }
 
 /// Returns rooms whose states cannot be restored while a flag is set.
-fn rooms_with_database(is_down: Arc<AtomicBool>) -> impl Fn(&NodeHandle, &Journal) -> PerKey<Room> {
+pub(super) fn rooms_with_database(is_down: Arc<AtomicBool>) -> impl Fn(&NodeHandle, &Journal) -> PerKey<Room> {
     move |node, journal| {
         let (is_down, of_next) = (is_down.clone(), journal.clone());
         let restore = move |key, term, state| {
@@ -471,7 +471,7 @@ fn the_last_host_reports_the_states_that_it_loses() {
 fn the_ties_of_a_state_that_is_lost_in_a_drain_break_at_once() {
     run(cluster(1), moving_rooms, async |net, journal| {
         let (session, tie) = Session::join(&net, 0, "a", SECOND).await;
-        session.room.send(Order::Grow(600 << 10)).await.unwrap();
+        session.room.send(Order::Grow(65 << 20)).await.unwrap();
         net.drain(journal.hosts_of(&net, "a")[0]);
         assert!(net.until(5 * SECOND, |_| tie.is_broken()).await);
     });

@@ -3,6 +3,7 @@
 mod backlogs;
 mod instances;
 mod singleton;
+mod states;
 mod ties;
 
 use std::{
