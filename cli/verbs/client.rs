@@ -234,8 +234,15 @@ impl Client {
     pub(crate) async fn stated_address(&self) -> Result<NodeAddr, Failure> {
         let ip = self.ask("status", "get", vec!["ip".into()]).await?;
         let port = self.ask("status", "get", vec!["port".into()]).await?;
-        let node = Value::Object(Object::from_iter([("ip", ip), ("port", port)]));
-        NodeAddr::from_value(&node).map_err(|why| Failure::Refused(format!("{} states no address: {why}", self.node)))
+        let mut node = Object::from_iter([("ip", ip), ("port", port)]);
+        match self.try_call(Call::new(Gid::local(), "status", "get", vec!["prefix".into()]), self.timeout).await {
+            Ok(prefix) => drop(node.insert("prefix", prefix.into_value())),
+            // only a node that is mounted under a prefix has that key
+            Err(why) if why.is_answer() => {}
+            Err(why) => return Err(self.failure(&why).await),
+        }
+        NodeAddr::from_value(&node.into())
+            .map_err(|why| Failure::Refused(format!("{} states no address: {why}", self.node)))
     }
 
     /// Follows the events of the node.

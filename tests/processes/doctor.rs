@@ -8,11 +8,14 @@ use std::{
     process::{Command, Stdio},
 };
 
+use actix_web::{App, HttpServer};
+
 use crate::{
     support::{
         folder::Folder,
         free,
         needs::has_programs,
+        off_thread,
         process::{Process, is_unshared, limited, may_open, node_command, run, text, unshared},
         wait_for,
     },
@@ -295,4 +298,22 @@ fn a_file_of_seeds_that_goes_bad_and_a_group_that_has_split_are_found() {
         Some(0)
     );
     finds(&first, &at, &format!("in the group town, {0} also sees {0}", second.node.sid()), "put the group again");
+}
+
+#[actix::test]
+async fn a_node_that_is_mounted_under_a_prefix_is_called_back_there() {
+    let other = Process::start(&["--port", "0"]);
+    let address = free();
+    let at = format!("{address}/cluster");
+    let node = chinwag::Node::builder().mounted(at.clone()).join(other.node.to_string()).start().await.unwrap();
+    let mount = node.mount();
+    let server = HttpServer::new(move || App::new().configure(mount.clone())).workers(1).disable_signals();
+    actix::spawn(server.bind(address.to_string()).unwrap().run());
+    node.joined().await.unwrap();
+    let said = off_thread(move || {
+        is_well(&at);
+        typed(&format!("doctor --connect {at}"), 200).out
+    });
+    let said = said.await;
+    assert!(said.contains(&format!("other members reach the node at {address}/cluster")), "{said}");
 }
