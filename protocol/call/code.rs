@@ -29,6 +29,10 @@ pub enum ErrorCode {
     NoCallBack,
     /// The key does not run, and the message may not start it.
     KeyNotRunning,
+    /// No member is known to host the keys of that name.
+    NoKeyHost,
+    /// The key could not start: its constructor has failed, or no host can read its state.
+    KeyNotStarted,
 }
 
 impl ErrorCode {
@@ -47,6 +51,8 @@ impl ErrorCode {
             ErrorCode::ClockAhead => "CLOCK_AHEAD",
             ErrorCode::NoCallBack => "NO_CALL_BACK",
             ErrorCode::KeyNotRunning => "KEY_NOT_RUNNING",
+            ErrorCode::NoKeyHost => "NO_KEY_HOST",
+            ErrorCode::KeyNotStarted => "KEY_NOT_STARTED",
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
-    call::{CallError, ErrorKind},
+    call::{CallError, ErrorCode, ErrorKind},
     identity::{Gid, Nid},
     keys::{Answer, KeyName, Question, Request, Term, fact_key, hash_of},
     lifecycle::Phase,
@@ -147,7 +147,8 @@ async fn ask_hosts(
             }
             Ok(Answer::Absent) => return Ok(None),
             Ok(Answer::Failed(why)) => {
-                return Err(CallError::new(ErrorKind::NoOffer, format!("{node} has not started {name}: {why}")));
+                let why = CallError::new(ErrorKind::NoOffer, format!("{node} has not started {name}: {why}"));
+                return Err(why.with_code(ErrorCode::KeyNotStarted));
             }
             Ok(Answer::Full(most)) => {
                 let why =

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use chinwag_protocol::{
-    call::{CallError, ErrorKind},
+    call::{CallError, ErrorCode, ErrorKind},
     identity::{Gid, Nid, NodeAddr},
     keys::{Standing, Statement, View, fact_key},
     routing::DRAINING,
@@ -56,5 +56,6 @@ impl Hosts {
     /// Returns the error for a message that no host can take.
     pub(crate) fn no_host(&self) -> CallError {
         CallError::new(ErrorKind::NoOffer, format!("no member of {} hosts the keys of {}", self.gid, self.name))
+            .with_code(ErrorCode::NoKeyHost)
     }
 }

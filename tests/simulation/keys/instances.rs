@@ -1,5 +1,7 @@
 //! The instance of a key starts, stops, moves and fails.
 
+use chinwag_protocol::call::ErrorCode;
+
 use super::*;
 
 #[test]
@@ -177,10 +179,26 @@ fn messages_wait_for_a_constructor_and_fail_as_not_performed_with_it() {
         room.do_send(Say(0, 0)).unwrap();
         let failed = room.send(Say(0, 1)).await.unwrap_err();
         assert!(failed.performed() == Performed::No && failed.message.contains("the database is down"), "{failed}");
+        assert!(failed.has_code(ErrorCode::KeyNotStarted), "{failed:?}");
         assert_eq!(losses(&net, 0).await, 1);
         let hurried = room.with_deadline(SECOND).send(Say(0, 2));
         let (hurried, patient) = join(hurried, room.send(Say(0, 3))).await;
         assert_eq!((hurried.unwrap_err().performed(), patient, attempts.load(SeqCst)), (Performed::No, Ok(1), 2));
+    });
+}
+
+#[test]
+fn a_caller_tells_a_key_that_does_not_run_from_one_without_a_host() {
+    run(cluster(2), rooms, async |net, _| {
+        let absent = room(&net, 0, "a").if_running().send(Say(0, 0)).await.unwrap_err();
+        assert!(absent.has_code(ErrorCode::KeyNotRunning), "{absent:?}");
+        for node in 0..2 {
+            net.node(node).group("all").resign("rooms").await.unwrap();
+        }
+        for room in [room(&net, 0, "a"), room(&net, 0, "a").if_running()] {
+            let outage = room.send(Say(0, 0)).await.unwrap_err();
+            assert!(outage.kind == ErrorKind::NoOffer && outage.has_code(ErrorCode::NoKeyHost), "{outage:?}");
+        }
     });
 }
 
