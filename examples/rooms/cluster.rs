@@ -6,15 +6,16 @@ use actix::prelude::*;
 use actix_web::{App, HttpRequest, HttpResponse, HttpServer, web};
 use chinwag::{Node, NodeHandle, RemoteAddr, TieEnd, takes, tools::shutdown_signal};
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
+use serde_json::json;
+use tokio::time::sleep;
 
 use super::page::{self, Visitor};
 
 /// How many lines a room shows to a newcomer.
 const KEPT_LINES: usize = 50;
 
-/// How long a session waits for a browser that reads nothing.
-const WRITING_TIME: Duration = Duration::from_secs(3);
+/// How long a session of a process that drains waits for its client to close the socket.
+const LEAVING_TIME: Duration = Duration::from_secs(3);
 
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
@@ -98,9 +99,17 @@ impl Actor for Session {
 
     fn started(&mut self, context: &mut Context<Session>) {
         let (tie, end) = self.node.tie();
+        context.spawn(async move { tie.broken().await }.into_actor(self).map(|_, _, context| context.stop()));
         let notice = self.node.drain_notice();
-        let is_over = async move { tokio::select!(_ = tie.broken() => (), () = notice.draining() => ()) };
-        context.spawn(is_over.into_actor(self).map(|(), _, context| context.stop()));
+        let socket = self.socket.clone();
+        // The client closes the socket, so the session reads each line that it has sent. The notice holds the drain until then.
+        let leaving = async move {
+            notice.draining().await;
+            if page::send(socket, json!({"reconnect": true})).await.is_ok() {
+                sleep(LEAVING_TIME).await;
+            }
+        };
+        context.spawn(leaving.into_actor(self).map(|(), _, context| context.stop()));
         self.node.own_addr(context, |session, me, context| {
             if me.and_then(|me| session.room.do_send(Join(me, end))).is_err() {
                 context.stop();
@@ -117,27 +126,17 @@ impl Handler<Line> for Session {
     type Result = ();
 
     fn handle(&mut self, line: Line, context: &mut Context<Session>) {
-        let mut socket = self.socket.clone();
-        let writing = async move { timeout(WRITING_TIME, socket.text(serde_json::json!(line).to_string())).await };
-        context.wait(writing.into_actor(self).map(|written, _, context| {
-            if !matches!(written, Ok(Ok(()))) {
+        context.wait(page::send(self.socket.clone(), json!(line)).into_actor(self).map(|written, _, context| {
+            if written.is_err() {
                 context.stop();
             }
         }));
     }
 }
 
-impl StreamHandler<Result<actix_ws::Message, actix_ws::ProtocolError>> for Session {
-    fn handle(&mut self, frame: Result<actix_ws::Message, actix_ws::ProtocolError>, context: &mut Context<Session>) {
-        match frame {
-            Ok(actix_ws::Message::Text(text)) => {
-                let text = format!("{}: {text}", self.who);
-                log::debug!("{text}");
-                self.room.do_send(Say(text)).unwrap_or_else(|_| context.stop());
-            }
-            Ok(actix_ws::Message::Close(_)) | Err(_) => context.stop(),
-            Ok(_) => {}
-        }
+impl StreamHandler<String> for Session {
+    fn handle(&mut self, text: String, context: &mut Context<Session>) {
+        self.room.do_send(Say(format!("{}: {text}", self.who))).unwrap_or_else(|_| context.stop());
     }
 }
 
@@ -147,10 +146,10 @@ async fn visit(
     request: HttpRequest,
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
-    let (response, socket, frames) = page::accept(&request, body)?;
+    let (response, socket, lines) = page::accept(&request, body)?;
     let room = node.group("chat").addr("rooms").key(room);
     Session::create(|context| {
-        context.add_stream(frames);
+        context.add_stream(lines);
         Session { node: node.get_ref().clone(), room, who, socket }
     });
     Ok(response)

@@ -22,7 +22,13 @@ function connect(url) {
     showState(true);
   });
   socket.addEventListener("message", ({ data }) => {
-    const { number, text } = JSON.parse(data);
+    const { number, text, reconnect } = JSON.parse(data);
+    if (reconnect) {
+      // the process drains, and reads all lines up to the close
+      showState(false);
+      socket?.close();
+      return;
+    }
     const line = Object.assign(document.createElement("li"), { value: number, textContent: text });
     find("#lines").append(line);
     line.scrollIntoView({ block: "nearest" });

@@ -4,21 +4,17 @@ use std::{
     collections::{HashMap, VecDeque},
     error::Error,
     sync::{Mutex, PoisonError},
-    time::Duration,
 };
 
 use actix::prelude::*;
 use actix_web::{App, HttpRequest, HttpResponse, HttpServer, web};
 use serde::Serialize;
-use tokio::time::timeout;
+use serde_json::json;
 
 use super::page::{self, Visitor};
 
 /// How many lines a room shows to a newcomer.
 const KEPT_LINES: usize = 50;
-
-/// How long a session waits for a browser that reads nothing.
-const WRITING_TIME: Duration = Duration::from_secs(3);
 
 #[derive(Message)]
 #[rtype(result = "()")]
@@ -106,27 +102,17 @@ impl Handler<Line> for Session {
     type Result = ();
 
     fn handle(&mut self, line: Line, context: &mut Context<Session>) {
-        let mut socket = self.socket.clone();
-        let writing = async move { timeout(WRITING_TIME, socket.text(serde_json::json!(line).to_string())).await };
-        context.wait(writing.into_actor(self).map(|written, _, context| {
-            if !matches!(written, Ok(Ok(()))) {
+        context.wait(page::send(self.socket.clone(), json!(line)).into_actor(self).map(|written, _, context| {
+            if written.is_err() {
                 context.stop();
             }
         }));
     }
 }
 
-impl StreamHandler<Result<actix_ws::Message, actix_ws::ProtocolError>> for Session {
-    fn handle(&mut self, frame: Result<actix_ws::Message, actix_ws::ProtocolError>, context: &mut Context<Session>) {
-        match frame {
-            Ok(actix_ws::Message::Text(text)) => {
-                let text = format!("{}: {text}", self.who);
-                log::debug!("{text}");
-                self.room.do_send(Say(text));
-            }
-            Ok(actix_ws::Message::Close(_)) | Err(_) => context.stop(),
-            Ok(_) => {}
-        }
+impl StreamHandler<String> for Session {
+    fn handle(&mut self, text: String, _: &mut Context<Session>) {
+        self.room.do_send(Say(format!("{}: {text}", self.who)));
     }
 }
 
@@ -138,11 +124,11 @@ async fn visit(
     request: HttpRequest,
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
-    let (response, socket, frames) = page::accept(&request, body)?;
+    let (response, socket, lines) = page::accept(&request, body)?;
     let mut rooms = rooms.lock().unwrap_or_else(PoisonError::into_inner);
     let room = rooms.entry(room).or_insert_with(Room::start_default).clone();
     Session::create(|context| {
-        context.add_stream(frames);
+        context.add_stream(lines);
         Session { room, who, socket }
     });
     Ok(response)

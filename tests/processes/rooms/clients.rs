@@ -18,6 +18,9 @@ use crate::support::until;
 /// The pause between a client's last line coming back and its next two lines.
 const PAUSE: Duration = Duration::from_secs(1);
 
+/// What a process that drains sends to its clients.
+const RECONNECT: &str = r#"{"reconnect":true}"#;
+
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 struct Line {
     number: u64,
@@ -47,6 +50,8 @@ struct Records {
     clients: usize,
     connections: Vec<Connection>,
     sent: u64,
+    /// The lines that clients have written to their sockets, as a room repeats them.
+    said: BTreeSet<String>,
     is_silent: bool,
 }
 
@@ -96,20 +101,34 @@ impl Crowd {
         });
         let mut awaited = None;
         let mut due = Instant::now();
+        let mut is_leaving = false;
         loop {
             tokio::select! {
                 frame = socket.next() => {
-                    let Some(Ok(Frame::Text(text))) = frame else { break };
+                    let text = match frame {
+                        Some(Ok(Frame::Text(text))) if text == RECONNECT => {
+                            is_leaving = true;
+                            let _ = socket.send(Message::Close(None)).await;
+                            continue;
+                        }
+                        Some(Ok(Frame::Text(text))) => text,
+                        Some(Ok(Frame::Ping(bytes))) => {
+                            let _ = socket.send(Message::Pong(bytes)).await;
+                            continue;
+                        }
+                        _ => break,
+                    };
                     let line: Line = serde_json::from_slice(&text).unwrap();
                     if awaited.take_if(|serial| line.origin().1 == *serial).is_some() {
                         due = Instant::now() + PAUSE;
                     }
                     self.0.borrow_mut().connections[index].heard.push(line);
                 }
-                () = sleep_until(due), if awaited.is_none() => {
+                () = sleep_until(due), if awaited.is_none() && !is_leaving => {
                     due = Instant::now() + PAUSE;
                     for serial in self.draw_lines() {
                         awaited = Some(serial);
+                        self.0.borrow_mut().said.insert(format!("{client}: {serial}"));
                         // the next read finds a broken connection
                         let _ = socket.send(Message::Text(serial.to_string().into())).await;
                     }
@@ -132,9 +151,10 @@ impl Crowd {
         until("all clients hear each other", async || self.0.borrow().do_all_hear_each_other(since)).await;
     }
 
-    pub(super) fn lines_heard(&self) -> BTreeSet<String> {
+    pub(super) fn has_heard_each_line(&self) -> bool {
         let records = self.0.borrow();
-        records.connections.iter().flat_map(|connection| &connection.heard).map(|line| line.text.clone()).collect()
+        let heard = records.connections.iter().flat_map(|connection| &connection.heard);
+        BTreeSet::from_iter(heard.map(|line| &line.text)).into_iter().eq(&records.said)
     }
 
     pub(super) fn assert_that_nothing_was_lost(&self) {

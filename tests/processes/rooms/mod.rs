@@ -11,24 +11,24 @@ mod single;
 use std::{
     collections::BTreeSet,
     env,
-    fs::{self, File},
-    io::Write as _,
     net::TcpStream,
-    path::Path,
+    pin::{Pin, pin},
     process::{Command, Stdio},
     thread,
     time::Duration,
 };
 
+use actix_web::{FromRequest as _, dev, test::TestRequest, web};
+use awc::ws::{Frame, Message};
 use chinwag::NodeAddr;
-use tokio::time::sleep;
+use futures_util::{SinkExt as _, Stream, StreamExt as _, stream};
+use tokio::time::{Instant, sleep};
 
 use self::clients::Crowd;
 use crate::{
     dashboard::{browse, browser},
     documents::read,
     support::{
-        folder::Folder,
         free, off_thread,
         process::{OwnedChild, run, text},
         signals::send,
@@ -36,25 +36,20 @@ use crate::{
     },
 };
 
-/// The variables that hold a process's address, its seeds unless it is alone, and the file for the lines that its sessions read.
+/// The variables that hold a process's address, and its seeds unless it is alone.
 const ADDRESS: &str = "CHINWAG_TEST_ROOMS";
 const SEEDS: &str = "CHINWAG_TEST_SEEDS";
-const JOURNAL: &str = "CHINWAG_TEST_JOURNAL";
 
-/// Writes what the example logs to a file, and the warnings of the library to standard error.
-struct Journal(File);
+/// Writes the warnings of the library to standard error.
+struct Warnings;
 
-impl log::Log for Journal {
+impl log::Log for Warnings {
     fn enabled(&self, _: &log::Metadata<'_>) -> bool {
         true
     }
 
     fn log(&self, record: &log::Record<'_>) {
-        if record.target().ends_with("rooms::cluster") {
-            (&self.0).write_all(format!("{}\n", record.args()).as_bytes()).unwrap();
-        } else if record.level() <= log::Level::Warn {
-            eprintln!("process {}: {}", std::process::id(), record.args());
-        }
+        eprintln!("process {}: {}", std::process::id(), record.args());
     }
 
     fn flush(&self) {}
@@ -64,9 +59,8 @@ impl log::Log for Journal {
 #[ignore = "a process of the chat, which the other tests start"]
 fn process() {
     let Ok(address) = env::var(ADDRESS) else { return };
-    let journal = File::options().create(true).append(true).open(env::var(JOURNAL).unwrap()).unwrap();
-    log::set_logger(Box::leak(Box::new(Journal(journal)))).unwrap();
-    log::set_max_level(log::LevelFilter::Debug);
+    log::set_logger(&Warnings).unwrap();
+    log::set_max_level(log::LevelFilter::Warn);
     match env::var(SEEDS) {
         Ok(seeds) => cluster::serve(&address, &seeds).unwrap(),
         Err(_) => single::serve(&address).unwrap(),
@@ -74,10 +68,10 @@ fn process() {
 }
 
 /// Starts a process, and waits until it is ready. Without seeds, it is the program for one process.
-fn start(at: &NodeAddr, seeds: &[NodeAddr], journal: &Path) -> OwnedChild {
+fn start(at: &NodeAddr, seeds: &[NodeAddr]) -> OwnedChild {
     let mut command = Command::new(env::current_exe().unwrap());
     command.args(["--exact", "rooms::process", "--ignored", "--nocapture"]);
-    command.env(ADDRESS, at.to_string()).env(JOURNAL, journal).stdin(Stdio::null()).stdout(Stdio::null());
+    command.env(ADDRESS, at.to_string()).stdin(Stdio::null()).stdout(Stdio::null());
     if !seeds.is_empty() {
         command.env(SEEDS, Vec::from_iter(seeds.iter().map(NodeAddr::to_string)).join(","));
     }
@@ -97,15 +91,13 @@ fn start(at: &NodeAddr, seeds: &[NodeAddr], journal: &Path) -> OwnedChild {
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn pages_keep_the_lines_of_their_room_while_processes_restart_and_work_alike_with_one_process() {
     let Some(browser) = browser() else { return };
-    let folder = Folder::new("rooms-pages");
-    let journal = folder.0.join("read");
     let nodes = [free(), free(), free()];
     let [first, second, third] = nodes.each_ref().map(|at| format!("http://{at}/"));
-    let alone = start(&nodes[0], &[], &journal);
+    let alone = start(&nodes[0], &[]);
     browse(&["rooms.js", &browser, &first]);
     drop(alone);
 
-    let [_stays, restarted @ ..] = nodes.each_ref().map(|at| start(at, &nodes, &journal));
+    let [_stays, restarted @ ..] = nodes.each_ref().map(|at| start(at, &nodes));
     let [id_of_second, id_of_third] = restarted.each_ref().map(|process| process.id().to_string());
     let browsing = thread::spawn(move || {
         browse(&["rooms.js", &browser, &first, &second, &id_of_second, &third, &id_of_third]);
@@ -117,24 +109,55 @@ fn pages_keep_the_lines_of_their_room_while_processes_restart_and_work_alike_wit
             if has_ended { Ok(()) } else { Err(format!("{at} still runs")) }
         });
         drop(process);
-        successors.push(start(at, &nodes, &journal));
+        successors.push(start(at, &nodes));
     }
     browsing.join().unwrap();
+}
+
+#[actix::test]
+async fn a_session_answers_pings_and_joins_the_fragments_of_a_line() {
+    let at = free();
+    let url = format!("http://{at}/socket?room=a&who=ada");
+    let _process = off_thread(move || start(&at, &[])).await;
+    let (_, mut socket) = awc::Client::default().ws(url).connect().await.unwrap();
+    let fragments = [actix_ws::Item::FirstText("hel".into()), actix_ws::Item::Last("lo".into())];
+    let [first, last] = fragments.map(Message::Continuation);
+    for message in [first, Message::Ping("there?".into()), last] {
+        socket.send(message).await.unwrap();
+    }
+    assert_eq!(socket.next().await.unwrap().unwrap(), Frame::Pong("there?".into()));
+    assert_eq!(socket.next().await.unwrap().unwrap(), Frame::Text(r#"{"number":1,"text":"ada: hello"}"#.into()));
+}
+
+#[actix::test]
+async fn the_lines_of_a_client_that_has_vanished_end() {
+    tokio::time::pause();
+    let headers = [
+        ("connection", "upgrade"),
+        ("upgrade", "websocket"),
+        ("sec-websocket-version", "13"),
+        ("sec-websocket-key", "a"),
+    ];
+    let request = headers.into_iter().fold(TestRequest::get(), TestRequest::insert_header).to_http_request();
+    let silence: Pin<Box<dyn Stream<Item = _>>> = Box::pin(stream::pending());
+    let body = web::Payload::from_request(&request, &mut dev::Payload::from(silence)).await.unwrap();
+    let (_response, _socket, lines) = page::accept(&request, body).unwrap();
+    let began = Instant::now();
+    assert_eq!(pin!(lines).next().await, None);
+    assert_eq!(began.elapsed().as_secs(), 30);
 }
 
 /// The processes of the chat, by their places.
 struct Deployment {
     nodes: [NodeAddr; 4],
     processes: [Option<OwnedChild>; 4],
-    folder: Folder,
     crowd: Crowd,
 }
 
 impl Deployment {
     async fn start(&mut self, place: usize) {
         let nodes = self.nodes.clone();
-        let journal = self.folder.0.join("read");
-        let process = off_thread(move || start(&nodes[place], &nodes[..3], &journal)).await;
+        let process = off_thread(move || start(&nodes[place], &nodes[..3])).await;
         self.crowd.admit(process.id(), self.nodes[place].clone());
         self.processes[place] = Some(process);
     }
@@ -146,21 +169,13 @@ impl Deployment {
         send(id, signal);
         id
     }
-
-    fn lines_read(&self) -> BTreeSet<String> {
-        fs::read_to_string(self.folder.0.join("read")).unwrap().lines().map(str::to_owned).collect()
-    }
 }
 
 #[actix::test]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn two_hundred_clients_lose_no_line_in_a_deploy_and_find_their_rooms_after_a_crash_and_a_freeze() {
-    let mut chat = Deployment {
-        nodes: [free(), free(), free(), free()],
-        processes: Default::default(),
-        folder: Folder::new("rooms-clients"),
-        crowd: Crowd::default(),
-    };
+    let mut chat =
+        Deployment { nodes: [free(), free(), free(), free()], processes: Default::default(), crowd: Crowd::default() };
     for place in 0..3 {
         chat.start(place).await;
     }
@@ -177,7 +192,7 @@ async fn two_hundred_clients_lose_no_line_in_a_deploy_and_find_their_rooms_after
         chat.crowd.until_all_hear_each_other().await;
     }
     chat.crowd.set_silent(true);
-    until("each line that was read has run", async || chat.crowd.lines_heard() == chat.lines_read()).await;
+    until("each line that a client has sent has run", async || chat.crowd.has_heard_each_line()).await;
     chat.crowd.assert_that_nothing_was_lost();
 
     chat.crowd.set_silent(false);
