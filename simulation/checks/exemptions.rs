@@ -118,6 +118,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/semantics.md`: "A wrong clock judges the rumor before its origin has heard of the entry"
     WrongClockJudged,
+    /// The rumor has `replay` and precedes the node's stay, and the node has run a later one of its stream in an earlier stay.
+    ///
+    /// `docs/semantics.md`: "as long as members retain it, and the node has passed no later rumor of its origin for that service"
+    ReplayWasPassed,
     /// No member can still hold the rumor. The receiver has reported a gap of that origin, of which the message uses up one unit.
     ///
     /// `docs/semantics.md`: "A member gets a gap if it is away for longer than the others retain a rumor"

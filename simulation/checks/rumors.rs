@@ -278,6 +278,16 @@ impl RumorAudit<'_> {
                 Exemption::WrongClockJudged,
                 may_look_earlier(net, history, self.entered[node], sender, entry.start),
             )
+            || history.exempts(Exemption::ReplayWasPassed, self.was_passed_in_earlier_stay(node, entry))
+    }
+
+    fn was_passed_in_earlier_stay(&self, node: usize, entry: &Entry) -> bool {
+        let earlier = self.net.heard(node).into_iter().filter(|heard| heard.at < self.entered[node]);
+        let mut run = earlier.filter_map(|heard| self.journal.find(&heard.message));
+        entry.what == Operation::Replay
+            && run.any(|later| {
+                later.group == entry.group && stream_of(later) == stream_of(entry) && later.start > entry.end
+            })
     }
 
     /// Whether a living member has run a rumor, or a later one of its stream.
