@@ -19,13 +19,11 @@
 //!
 //! It depends on neither the node, the platform nor the version, so that programs in other languages can compute it:
 //!
-//! 1. The key's hash is the 64-bit FNV-1a hash of the key as JSON without white space: the text `ann` is hashed as `"ann"`, with
-//!    its quotes.
+//! 1. The key's hash is the 64-bit FNV-1a hash of the key as a JSON string: the text `ann` is hashed as `"ann"`, with its quotes. Any
+//!    other key stands for the text of its JSON without white space, so `42` and `"42"` are one key.
 //! 2. A member's score is `mix(hash XOR first)`, where `first` is the number that the first 16 digits of its
 //!    [key](crate::identity::NodeAddr::key) are, and `mix` is the finalizer of SplitMix64.
 //! 3. Of two equal scores, the member with the lower key wins.
-
-use std::io;
 
 use serde::{Serialize, ser::Error as _};
 
@@ -136,39 +134,28 @@ fn first_digits(member: &Nid) -> u64 {
 /// # use chinwag_protocol::prelude as chinwag;
 /// use chinwag::protocol::routing::hash_key;
 /// assert_eq!(hash_key("ann")?, 0x5e0e_41b4_fd1a_64ee);
+/// assert_eq!(hash_key(&42)?, hash_key("42")?);
 /// # Ok::<(), chinwag_protocol::value::ConversionError>(())
 /// ```
 ///
 /// # Errors
 /// If the key has no form in JSON.
 pub fn hash_key<K: Serialize + ?Sized>(key: &K) -> Result<u64, ConversionError> {
-    let mut hash = Fnv(0xcbf2_9ce4_8422_2325);
-    serde_json::to_writer(&mut hash, key).map_err(ConversionError::custom)?;
-    Ok(hash.0)
+    let mut json = serde_json::to_string(key).map_err(ConversionError::custom)?;
+    if !json.starts_with('"') {
+        json = serde_json::to_string(&json).map_err(ConversionError::custom)?;
+    }
+    Ok(fnv(json.as_bytes()))
 }
 
 /// Returns a hash of some bytes that is the same on every node, and whose bits are all usable.
 pub(crate) fn hash_bytes(bytes: &[u8]) -> u64 {
-    let mut hash = Fnv(0xcbf2_9ce4_8422_2325);
-    // writing to a hash cannot fail
-    let _ = io::Write::write(&mut hash, bytes);
-    mix(hash.0)
+    mix(fnv(bytes))
 }
 
-/// The 64-bit FNV-1a hash of what is written to it.
-struct Fnv(u64);
-
-impl io::Write for Fnv {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        for byte in bytes {
-            self.0 = (self.0 ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
-        }
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+/// Returns the 64-bit FNV-1a hash.
+fn fnv(bytes: &[u8]) -> u64 {
+    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
 /// The finalizer of SplitMix64 (Steele, Lea and Flood 2014), which maps numbers one to one. The numbers that it makes of
@@ -236,10 +223,10 @@ mod tests {
 
     #[test]
     fn the_hash_is_the_one_that_is_documented() {
-        // of the reference values of FNV-1a, the hash of no bytes and that of "a"
-        let mut hash = Fnv(0xcbf2_9ce4_8422_2325);
-        io::Write::write_all(&mut hash, b"a").unwrap();
-        assert_eq!(hash.0, 0xaf63_dc4c_8601_ec8c);
+        // a reference value of FNV-1a
+        assert_eq!(fnv(b"a"), 0xaf63_dc4c_8601_ec8c);
+        assert_eq!([hash_key(&42).unwrap(), hash_key("42").unwrap()], [fnv(br#""42""#); 2]);
+        assert_eq!(hash_key(&("a", 1)).unwrap(), hash_key(r#"["a",1]"#).unwrap());
         // the first numbers that SplitMix64 draws from the seed 0
         assert_eq!([mix(STEP), mix(STEP.wrapping_mul(2))], [0xe220_a839_7b1d_cdaf, 0x6e78_9e6a_a1b9_65f4]);
         let number = first_digits(&members([8080])[0]);
