@@ -30,7 +30,7 @@ use super::{
 type HostFunction = for<'js> fn(&Rc<EngineState>, &Ctx<'js>, &[Js<'js>]) -> Result<Js<'js>>;
 
 /// All functions of the host, by name.
-const HOST_FUNCTIONS: [(&str, HostFunction); 20] = [
+const HOST_FUNCTIONS: [(&str, HostFunction); 21] = [
     ("nextNumber", |state, ctx, _| number(state.next_number() as f64, ctx)),
     ("call", call),
     ("groups", |state, ctx, arguments| {
@@ -110,6 +110,10 @@ const HOST_FUNCTIONS: [(&str, HostFunction); 20] = [
         usage.set("heapTotal", peak as f64)?;
         usage.set("heapUsed", used as f64)?;
         Ok(usage.into_value())
+    }),
+    ("exitCode", |state, ctx, arguments| {
+        (state.emit)(Output::ExitCode(arguments.first().and_then(Js::as_number).unwrap_or(0.0) as u8));
+        Ok(Js::new_undefined(ctx.clone()))
     }),
     ("sha256", |_, ctx, arguments| text_into_js(ctx, &Nid::of_json(&argument_text(ctx, arguments, 0)?).to_string())),
     // without a simulation, code sees the time of day that QuickJS reports

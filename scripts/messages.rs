@@ -158,6 +158,8 @@ pub(super) enum Output {
     Stuck { culprit: u64, why: String },
     /// Reports the bytes that a script has read from `process.memoryUsage`, so that the node's figures cover them from its next call on.
     MemoryRead { used: usize, peak: usize },
+    /// Reports what a script has assigned to `process.exitCode`.
+    ExitCode(u8),
 }
 
 impl Output {

@@ -877,8 +877,10 @@
         asStarted = { ...config };
         let exitCode;
         const setExitCode = (code) => {
-          if (code) console.warn('process.exitCode has no effect here; to end with the status 1, throw an error');
-          exitCode = code;
+          const number = typeof code === 'string' && code !== '' ? +code : code ?? 0;
+          if (typeof number !== 'number' || number % 1 !== 0) throw new errors.TypeError('process.exitCode must be an integer');
+          exitCode = code === undefined || code === null ? undefined : number;
+          host.exitCode(number & 255);
         };
         defineProperty(process, 'exitCode', { get: () => exitCode, set: setExitCode, configurable: true });
         defineHidden(global, 'process', process);

@@ -1,6 +1,10 @@
 //! How a node runs shipped functions, and the limits that they have.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    sync::{Arc, atomic::AtomicU8},
+    time::Duration,
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +26,7 @@ pub type Console = Arc<dyn Fn(ConsoleLevel, &str) + Send + Sync>;
 
 /// How a node runs shipped functions, and the limits that they have.
 ///
-/// They can be serialized without `console`, to which settings that are read give its default.
+/// They can be serialized without `console` and `exit_code`, which get their defaults when settings are read.
 ///
 /// ```
 /// # use chinwag_actors::prelude as chinwag;
@@ -91,6 +95,9 @@ pub struct ScriptSettings {
     /// Receives printed lines. Default: logs them with the target `chinwag::scripts`.
     #[serde(skip, default = "logging")]
     pub console: Console,
+    /// Receives what a script of the node's owner assigns to `process.exitCode`.
+    #[serde(skip)]
+    pub exit_code: Arc<AtomicU8>,
 }
 
 impl Default for ScriptSettings {
@@ -113,6 +120,7 @@ impl Default for ScriptSettings {
             shared_with_owner: true,
             inline: None,
             console: logging(),
+            exit_code: Arc::default(),
         }
     }
 }

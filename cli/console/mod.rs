@@ -23,7 +23,15 @@ mod prompt;
 mod spawned;
 mod terminal;
 
-use std::{path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
+use std::{
+    path::PathBuf,
+    process::ExitCode,
+    sync::{
+        Arc,
+        atomic::{AtomicU8, Ordering},
+    },
+    time::Duration,
+};
 
 use chinwag::{
     Config, Node, NodeAddr, Remote, Script, Value, actors::scripts::ConsoleLevel, protocol::call::MAX_DEADLINE,
@@ -85,6 +93,15 @@ pub(super) struct RunArgs {
     node: NodeArgs,
 }
 
+/// What the code has assigned to `process.exitCode`.
+struct ChosenExit(Arc<AtomicU8>);
+
+impl ChosenExit {
+    fn code(&self) -> ExitCode {
+        self.0.load(Ordering::Relaxed).into()
+    }
+}
+
 /// Starts a node whose scripts print to `console`, and runs the script that binds the `names`.
 async fn start(
     args: NodeArgs,
@@ -94,13 +111,14 @@ async fn start(
     settings: &[Setting],
     outputs: &Outputs,
     console: impl Fn(ConsoleLevel, &str) + Send + Sync + 'static,
-) -> Result<Node, String> {
+) -> Result<(Node, ChosenExit), String> {
     let offers = outside::offers(&args.offer, args.limits.max_message)?;
     let mut config: Config = node::configuration(args).map_err(|why| mistakes::of_start(&why, settings))?;
     if !config.settings.scripts.enabled {
         return Err("a prompt needs scripts; leave out --scripts off".to_owned());
     }
     config.settings.scripts.console = Arc::new(console);
+    let exit = ChosenExit(config.settings.scripts.exit_code.clone());
     config.settings.scripts.processor_time = PROCESSOR_TIME;
     if connect.is_some() {
         // only the answers to this node's calls arrive at its port
@@ -124,7 +142,7 @@ async fn start(
         Err(why) => Err(why),
     };
     match bound {
-        Ok(_) => Ok(node),
+        Ok(_) => Ok((node, exit)),
         Err(why) => {
             node.stop().await;
             Err(why.to_string())
@@ -176,8 +194,9 @@ pub(super) async fn run(mut args: RunArgs, settings: &[Setting], outputs: &Outpu
     args.arguments.insert(0, args.file.display().to_string());
     let names = names::for_script(args.connect.as_ref(), &args.arguments);
     let spawned = SpawnedNodes::new(&args.node.access);
-    let node = match start(args.node, args.connect.as_ref(), names, &spawned, settings, outputs, console).await {
-        Ok(node) => node,
+    let (node, exit) = match start(args.node, args.connect.as_ref(), names, &spawned, settings, outputs, console).await
+    {
+        Ok(started) => started,
         Err(why) => return fail(&why).into(),
     };
     let whole = async {
@@ -208,8 +227,8 @@ pub(super) async fn run(mut args: RunArgs, settings: &[Setting], outputs: &Outpu
     node.stop().await;
     let ended = match (outcome, cause) {
         (_, Some(cause)) => Ended::By(cause),
-        (Ok(None), None) => ExitCode::SUCCESS.into(),
-        _ if has_ended_with_it => ExitCode::SUCCESS.into(),
+        (Ok(None), None) => exit.code().into(),
+        _ if has_ended_with_it => exit.code().into(),
         // a callback of the script threw it, and the console has shown it
         (Ok(Some(_)), None) => ExitCode::FAILURE.into(),
         (Err(why), None) => {
@@ -231,11 +250,11 @@ pub(super) async fn repl(args: ReplArgs, settings: &[Setting], outputs: &Outputs
     let names = names::for_prompt(args.connect.as_ref());
     let prompt = Prompt::new(outputs, names.clone());
     let spawned = SpawnedNodes::new(&args.node.access);
-    let node = match start(args.node, args.connect.as_ref(), names, &spawned, settings, outputs, prompt.console()).await
-    {
-        Ok(node) => node,
-        Err(why) => return fail(&why).into(),
-    };
+    let (node, exit) =
+        match start(args.node, args.connect.as_ref(), names, &spawned, settings, outputs, prompt.console()).await {
+            Ok(started) => started,
+            Err(why) => return fail(&why).into(),
+        };
     let sid = args.connect.as_ref().map_or_else(|| node.sid(), NodeAddr::sid);
     let mut typed = std::pin::pin!(async {
         let is_finished = match prompt.serve(&patient(&node), format!("{sid}> ")).await {
@@ -246,13 +265,13 @@ pub(super) async fn repl(args: ReplArgs, settings: &[Setting], outputs: &Outputs
             // Piped input is done when its callbacks are done. The console shows their errors.
             let _ = node.handle().scripts_idle().await;
         }
-        if is_finished { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+        if is_finished { exit.code() } else { ExitCode::FAILURE }
     });
     let ended = loop {
         tokio::select! {
             biased;
             code = &mut typed => break code.into(),
-            () = node.stopped() => break ExitCode::SUCCESS.into(),
+            () = node.stopped() => break exit.code().into(),
             cause = ending.wanted() => {
                 if !(cause.is_interrupt() && prompt.interrupt()) {
                     break Ended::By(cause);

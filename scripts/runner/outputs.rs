@@ -2,7 +2,7 @@
 
 use std::{
     rc::{Rc, Weak},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
 };
 
 use chinwag_actors::{
@@ -80,6 +80,7 @@ impl Runner {
                 self.memory.set(used);
                 self.peak_memory.set(peak);
             }
+            Output::ExitCode(code) => self.settings.exit_code.store(code, Ordering::Relaxed),
             Output::TurnEnded { used, pending, memory, keeps_state } => {
                 self.pending.set(pending as usize);
                 self.memory.set(memory);

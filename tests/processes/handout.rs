@@ -389,13 +389,30 @@ fn what_a_program_sets_in_vain_gets_one_notice_with_the_remedy() {
         ("require('@brown-ds/distribution')({ip: '127.0.0.2', port: 1})", "with --ip 127.0.0.2 --port 1"),
         ("distribution.node.config.port = 1; distribution.node.start()", "with --port 1"),
         ("global.nodeConfig = {groups: ['town']}; require('distribution.js')", "with --group"),
-        ("process.exitCode = 1", "throw an error"),
     ] {
         let said = printed(File, lines, &free());
         assert!(said.lines().count() == 1 && said.contains(remedy), "{lines}: {said}");
     }
     let lines = "global.nodeConfig = {...nodeConfig}; require('distribution.js').node.start(); process.exitCode = 0";
     assert_eq!(printed(File, lines, &free()), "");
+}
+
+#[test]
+fn a_program_ends_with_its_exit_code() {
+    for (lines, code) in [
+        ("process.exitCode = 3", 3),
+        ("setTimeout(() => { process.exitCode = '4' }, 1)", 4),
+        ("process.exitCode = 5; distribution.local.status.stop(() => {})", 5),
+        ("process.exitCode = 6; process.exitCode = undefined", 0),
+        ("process.exitCode = 'failed'", 1),
+    ] {
+        let mut command = Command::new(PROGRAM);
+        command.args(["run", "-", "--port", "0"]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.spawn().unwrap();
+        child.stdin.take().unwrap().write_all(lines.as_bytes()).unwrap();
+        let output = child.wait_with_output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{lines}: {}", text(&output.stderr));
+    }
 }
 
 #[test]
