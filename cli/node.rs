@@ -42,13 +42,13 @@ use crate::{
         limits::set,
         mistakes,
         settings::Setting,
-        typed,
+        typed, values,
     },
     output::{escape::Lines, outputs::Outputs},
     outside,
     reload::{Settings, reload},
     system::{
-        ending::{Ended, Ending, Hangups, fail, is_detached},
+        ending::{Ended, Ending, Hangups, fail, is_detached, note},
         manager::{Standing, is_managed, tell_manager},
         memory, usage,
     },
@@ -310,6 +310,9 @@ pub(super) fn configuration(mut args: NodeArgs) -> Result<Config, StartError> {
     }
     for gid in args.group.iter().flatten() {
         config.group(gid)?;
+    }
+    if let Err(why) = values::each_once("--tag", &args.tag) {
+        note(&format_args!("{why}; the last one counts"));
     }
     for (name, value) in args.tag.concat() {
         config.tag(&name, value)?;

@@ -5,6 +5,7 @@ pub(crate) mod addresses;
 pub(crate) mod args;
 mod config_file;
 pub(crate) mod derived;
+pub(crate) mod digits;
 pub(crate) mod files;
 pub(crate) mod interfaces;
 pub(crate) mod limits;

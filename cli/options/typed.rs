@@ -15,7 +15,10 @@ use chinwag::{
 };
 use json5::char::{is_json5_line_terminator, is_json5_whitespace};
 
-use crate::options::addresses::{self, Flaws};
+use crate::options::{
+    addresses::{self, Flaws},
+    digits::skip_string,
+};
 
 /// The limit on the nesting of what a person types.
 const MAX_DEPTH: usize = 128;
@@ -92,11 +95,7 @@ fn is_too_deep(text: &str) -> bool {
             '{' | '[' if depth == MAX_DEPTH => return true,
             '{' | '[' => depth += 1,
             '}' | ']' => depth = depth.saturating_sub(1),
-            '"' | '\'' => {
-                while letters.find(|next| [letter, '\\'].contains(next)) == Some('\\') {
-                    letters.next();
-                }
-            }
+            '"' | '\'' => skip_string(&mut letters, letter),
             // the parser stops here, at a comment without an end or at a stray slash
             '/' => return false,
             _ => {}

@@ -231,6 +231,17 @@ pub(crate) fn tags(text: &str) -> Result<List<(String, Value)>, !> {
     Ok(texts.into_iter().map(tag).collect())
 }
 
+/// Joins the values of a repeated option, and refuses a name that has two different ones.
+pub(crate) fn each_once(option: &str, given: &[List<(String, Value)>]) -> Result<Vec<(String, Value)>, String> {
+    let pairs = given.concat();
+    for (index, (name, value)) in pairs.iter().enumerate() {
+        if pairs[..index].iter().any(|(earlier, other)| earlier == name && other != value) {
+            return Err(format!("{option} gives {name} two values, and it can have only one"));
+        }
+    }
+    Ok(pairs)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,6 +10,7 @@ use chinwag::{Call, CallError, Gid, Value, protocol::value::Object};
 use clap::Args;
 
 use super::{
+    cluster::{self, Member},
     plural::counted,
     records::{self, END, SEALED},
     writing::Write,
@@ -32,14 +33,20 @@ const BATCH_BYTES: usize = 128 << 10;
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  chinwag export shop --sealed\n\nRedirect the output into a file. Writes that are made meanwhile may be missing."
+    after_help = "Examples:\n  chinwag export shop\n\nRedirect the output into a file. Writes that are made meanwhile may be missing."
 )]
 pub(crate) struct ExportArgs {
     /// Group
     gid: Gid,
-    /// Add a first and a last line, by which `chinwag import` notices a file that is cut off
+    /// Add a first and a last line, by which `chinwag import` notices a file that is cut off; this is the default
     #[arg(long)]
     sealed: bool,
+    /// Print only the records
+    #[arg(long, conflicts_with = "sealed")]
+    plain: bool,
+    /// Succeed although the node reaches at most half of its members, and so may lack their writes
+    #[arg(long)]
+    stale: bool,
     #[command(flatten)]
     connect: ConnectArgs,
 }
@@ -54,7 +61,7 @@ pub(crate) struct ImportArgs {
     /// What `chinwag export` has printed; - is standard input
     #[arg(default_value = "-", value_parser = values::path())]
     file: PathBuf,
-    /// Refuse a file that `chinwag export --sealed` has not written, such as an empty one
+    /// Refuse a file that lacks the first and the last line of an export
     #[arg(long)]
     sealed: bool,
     #[command(flatten)]
@@ -84,11 +91,12 @@ pub(super) async fn page(
     records.ok_or_else(|| CallError::other("maps.export has answered with no records"))
 }
 
-pub(super) async fn export(ExportArgs { gid, sealed, connect }: ExportArgs) -> Result<(), Failure> {
-    let seal = |key, value: Value| sealed.then(|| Value::from(Object::from_iter([(key, value)])));
+pub(super) async fn export(ExportArgs { gid, sealed: _, plain, stale, connect }: ExportArgs) -> Result<(), Failure> {
+    let seal = |key, value: Value| (!plain).then(|| Value::from(Object::from_iter([(key, value)])));
     // this comes first, so that an export that fails leaves a file that is refused
     print_lines(seal(SEALED, gid.as_str().into()).as_slice())?;
     let client = Client::new(connect)?;
+    let members = if stale { None } else { cluster::members_if_listed(&client).await? };
     let mut last = None;
     let mut count = 0;
     loop {
@@ -102,9 +110,24 @@ pub(super) async fn export(ExportArgs { gid, sealed, connect }: ExportArgs) -> R
         if last.is_none() {
             print_lines(seal(END, (count as u64).into()).as_slice())?;
             note(&format!("exported {} of {gid}", counted(count as u64, "record")));
-            return Ok(());
+            return members.map_or(Ok(()), |members| require_majority(&client, &members));
         }
     }
+}
+
+/// Checks that the node reaches most of its members. Those that have left or were removed do not count.
+fn require_majority(client: &Client, members: &[Member]) -> Result<(), Failure> {
+    let reached = members.iter().filter(|member| member.status == "alive").count();
+    let missed = members.iter().filter(|member| member.is_present() || member.status == "failed").count() - reached;
+    if missed == 0 || reached > missed {
+        return Ok(());
+    }
+    Err(Failure::Refused(format!(
+        "{} reaches only {reached} of its {} members, so the export may lack their writes; export from another node, or accept this \
+         with --stale",
+        client.node,
+        reached + missed
+    )))
 }
 
 fn print_lines(records: &[Value]) -> Result<(), Failure> {
@@ -125,7 +148,7 @@ pub(super) async fn import(ImportArgs { gid, file, sealed, write, connect }: Imp
     let client = Client::new(connect)?;
     let mut left = &records[..];
     let steps = Steps::new(records.len() as u64, "records");
-    // an empty file makes a call, too, which fails if the node or the group is not there
+    // an export without records makes a call, too, which fails if the node or the group is not there
     loop {
         let mut sizes = left
             .iter()

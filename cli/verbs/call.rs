@@ -12,7 +12,7 @@ use futures_util::{Stream, StreamExt as _};
 
 use crate::{
     options::{
-        files,
+        digits, files,
         typed::{self, after_comments, read_json, strict_json},
         values,
     },
@@ -58,7 +58,7 @@ pub(crate) struct CallArgs {
 pub(crate) async fn run(args: CallArgs) -> Result<(), Failure> {
     let CallArgs { gid, service, method, args, with, reduce, connect } = args;
     let arguments = arguments(&args)?;
-    let with = with.concat();
+    let with = values::each_once("--with", &with).map_err(Failure::Misuse)?;
     typed::check_group_options(&service, &method, &arguments).map_err(Failure::Misuse)?;
     let json = connect.json;
     let client = Client::new(connect)?;
@@ -243,25 +243,40 @@ fn argument(number: usize, text: &str) -> Result<Value, String> {
     let rest = after_comments(text);
     let is_like_json = rest.trim_start().starts_with(['{', '[', '"', '\'']);
     if text[..text.len() - rest.len()].contains('/') {
-        return Ok(read_json(text).unwrap_or_else(|why| {
-            if is_like_json {
-                note(&format_args!("argument {number} is taken as text, because it is {why}"));
+        return match read_json(text) {
+            Ok(value) => digits::check(text).map(|()| value),
+            Err(why) => {
+                if is_like_json {
+                    note(&format_args!("argument {number} is taken as text, because it is {why}"));
+                }
+                Ok(text.into())
             }
-            text.into()
-        }));
+        };
     }
     if is_like_json {
         let refused =
             |why| format!("argument {number} begins like JSON and is {why}; to pass it as text, quote it as JSON");
-        return read_json(text).map_err(refused);
+        let value = read_json(text).map_err(refused)?;
+        return digits::check(text).map(|()| value);
     }
-    json_or_text(text)
+    let value = json_or_text(text)?;
+    if let Some(read) = respelled(text, &value) {
+        let text = text.trim();
+        note(&format_args!("{text} is read as the number {read}; for text, write '\"{text}\"'"));
+    }
+    Ok(value)
+}
+
+/// Returns how a word is printed that was read as a number, if that differs from the word. `1.10` can be a version, and `12e45` a hash.
+pub(crate) fn respelled(word: &str, value: &Value) -> Option<String> {
+    let Value::Number(_) = value else { return None };
+    written(value, true).ok().filter(|read| read != word.trim())
 }
 
 /// Returns the value of JSON, and any other text as it is.
 pub(crate) fn json_or_text(text: &str) -> Result<Value, String> {
     match strict_json(text) {
-        Ok(Some(value)) => Ok(value),
+        Ok(Some(value)) => digits::check(text).map(|()| value),
         // a SID such as 2e345 looks like a number that is too large
         Err(why) if text.trim().parse::<f64>().is_err() => Err(format!("the JSON cannot be used: {why}")),
         _ => Ok(text.into()),
@@ -320,6 +335,9 @@ fn filtered(
         Value::Object(options) => options.clone(),
         _ => return Err("--with is for calls on the actors that members offer, comm.send and gossip.send"),
     };
+    if options.contains_key("with") {
+        return Err("the options of the call already have `with`; name the tags there or by --with");
+    }
     options.insert("with", with.into_iter().collect::<Object>());
     arguments[place] = options.into();
     Ok(arguments)

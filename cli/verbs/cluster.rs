@@ -89,21 +89,26 @@ pub(crate) fn now() -> f64 {
 
 /// Returns the members that a node knows, in the order of their SIDs.
 pub(crate) async fn members(client: &Client) -> Result<Vec<Member>, Failure> {
+    members_if_listed(client).await?.ok_or_else(|| {
+        Failure::Refused(format!(
+            "this command needs the list of members, and {} keeps none: it runs with `--membership off`, or is no chinwag node; \
+             `chinwag groups get all` shows its view",
+            client.node
+        ))
+    })
+}
+
+/// Like [`members`], but returns `None` if the node keeps no list.
+pub(crate) async fn members_if_listed(client: &Client) -> Result<Option<Vec<Member>>, Failure> {
     let list = match client.call_patiently(Call::new(Gid::local(), "membership", "list", Vec::new())).await {
         Ok(list) => list.into_value(),
-        Err(why) if why.kind == ErrorKind::UnknownService => {
-            return Err(Failure::Refused(format!(
-                "this command needs the list of members, and {} keeps none: it runs with `--membership off`, or is no chinwag node; \
-                 `chinwag groups get all` shows its view",
-                client.node
-            )));
-        }
+        Err(why) if why.kind == ErrorKind::UnknownService => return Ok(None),
         Err(why) => return Err(client.failure(&why).await),
     };
     let entries = list.as_object().into_iter().flat_map(Object::iter);
     let mut members = entries.map(|(sid, entry)| Member::read(sid, entry)).collect::<Result<Vec<_>, _>>()?;
     members.sort_by(|one, other| one.sid.cmp(&other.sid));
-    Ok(members)
+    Ok(Some(members))
 }
 
 /// Finds the address of a member that somebody has named by its SID or by its address.

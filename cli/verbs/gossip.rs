@@ -96,8 +96,9 @@ pub(super) async fn run(args: GossipArgs) -> Result<(), Failure> {
             if replay {
                 options.insert("replay", true);
             }
+            let with = values::each_once("--with", &with).map_err(Failure::Misuse)?;
             if !with.is_empty() {
-                options.insert("with", with.into_iter().flatten().collect::<Object>());
+                options.insert("with", with.into_iter().collect::<Object>());
             }
             send(gid, &Remote::new(service, method), arguments(&args)?, options, connect).await
         }

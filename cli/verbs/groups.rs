@@ -125,7 +125,8 @@ pub(super) async fn run(args: GroupsArgs) -> Result<(), Failure> {
         GroupsVerb::Ls { connect } => list(connect).await,
         GroupsVerb::Get { gid, connect } => get(&gid, connect).await,
         GroupsVerb::Put { gid, nodes, option, overlay, connect } => {
-            put(gid, &nodes, option.concat(), overlay, connect).await
+            let options = values::each_once("--option", &option).map_err(Failure::Misuse)?;
+            put(gid, &nodes, options, overlay, connect).await
         }
         GroupsVerb::Add { gid, node, connect } => add(&gid, &node, connect).await,
         GroupsVerb::Rem { gid, sid, connect } => {

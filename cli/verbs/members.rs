@@ -50,7 +50,7 @@ pub(crate) struct MembersArgs {
 pub(super) async fn run(args: MembersArgs) -> Result<(), Failure> {
     let MembersArgs { tag, status, watch, versions, connect } = args;
     let json = connect.json;
-    let tag = tag.concat();
+    let tag = values::each_once("--tag", &tag).map_err(Failure::Misuse)?;
     let client = Client::new(connect)?;
     let is_wanted = |member: &Member| {
         member.has(&tag)

@@ -106,7 +106,7 @@ pub(super) async fn run(verb: Verb) -> Ended {
         Verb::Members(args) => members::run(args).await,
         Verb::Join(args) => join::run(args).await,
         Verb::Leave(args) => leave::run(args).await,
-        Verb::Drain(args) => stop::run(args.node, stop::End::Drain { is_strict: args.strict }).await,
+        Verb::Drain(args) => stop::run(args.node, stop::End::Drain { is_strict: !args.force }).await,
         Verb::Stop(args) => stop::run(args, stop::End::Stop).await,
         Verb::Ping(args) => ping::run(args).await,
         Verb::Events(args) => events::run(args).await,

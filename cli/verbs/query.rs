@@ -41,12 +41,13 @@ pub(crate) struct QueryArgs {
 
 pub(super) async fn run(args: QueryArgs) -> Result<(), Failure> {
     let QueryArgs { service, method, args, tag, group, relay, connect } = args;
+    let tag = values::each_once("--tag", &tag).map_err(Failure::Misuse)?;
     let message = arguments(&args)?;
     let json = connect.json;
     let client = Client::new(connect)?;
     cluster::until_joined(&client, &group).await?;
     let members = cluster::members(&client).await?;
-    let targets = cluster::targets_with(&client, &group, &members, &tag.concat()).await?;
+    let targets = cluster::targets_with(&client, &group, &members, &tag).await?;
     let alive = members.into_iter().filter(|member| member.status == "alive").map(|member| member.node);
     let relays: Vec<NodeAddr> = alive.filter(|node| !node.is_same_node(&client.node)).collect();
     let remote = Remote::new(service, method);

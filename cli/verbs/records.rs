@@ -1,14 +1,16 @@
 //! Reads the records of an export, also after `jq .` has indented them or `jq -s .` has made an array of them.
 //!
 //! ```text
-//! {"sealed": "shop"}                               only with --sealed
+//! {"sealed": "shop"}                               not with --plain
 //! {"map": "flags", "key": "sale", "value": true}
-//! {"end": 1}                                       only with --sealed: the number of records
+//! {"end": 1}                                       not with --plain: the number of records
 //! ```
 
 use chinwag::{Limits, Value, protocol::wire};
 use chinwag_actors::check_record;
 use serde::de::IgnoredAny;
+
+use crate::options::digits;
 
 /// The keys of the first and the last line of a sealed export.
 pub(super) const SEALED: &str = "sealed";
@@ -43,9 +45,14 @@ pub(super) fn check(text: &str, mut needs_seal: bool) -> Result<Vec<Record<'_>>,
     let mut seal = None::<(usize, usize)>;
     let cut_off =
         |(line, _)| (line, "the sealed export that begins here has no last line, so it is cut off".to_owned());
-    for record in split(text)? {
+    let values = split(text)?;
+    if values.is_empty() {
+        return Err((1, "the file is empty, so it may be cut off".to_owned()));
+    }
+    for record in values {
         let value = record.read()?;
         let line = record.line;
+        digits::check(record.text).map_err(|why| (line, why))?;
         let object = value.as_object().ok_or_else(|| (line, FORMS.to_owned()))?;
         let only = |key| if object.len() == 1 { value.get(key) } else { None };
         if only(SEALED).is_some() {
@@ -128,7 +135,7 @@ mod tests {
             (format!("[\n{SUM},\n{KEY}\n]\n"), vec![2, 6]),
             (format!("[{{\"sealed\": \"g\"}}, {KEY}, {{\"end\": 1}}]"), vec![1]),
             (sealed.repeat(2), vec![2, 3, 9, 10]),
-            ("[]".to_owned(), vec![]),
+            (r#"{"sealed": "g"} {"end": 0}"#.to_owned(), vec![]),
         ] {
             assert_eq!(Vec::from_iter(check(&text, false).unwrap().iter().map(|record| record.line)), lines, "{text}");
         }
@@ -137,7 +144,7 @@ mod tests {
     #[test]
     fn a_sealed_export_that_is_cut_anywhere_is_refused() {
         let sealed = format!("{{\"sealed\": \"g\"}}\n{KEY}\n{SUM}\n{{\"end\": 2}}");
-        for end in 1..sealed.len() {
+        for end in 0..sealed.len() {
             let (_, why) = check(&sealed[..end], false).unwrap_err();
             assert!(why.contains("cut off"), "{end}: {why}");
         }
@@ -153,6 +160,7 @@ mod tests {
             (r#"{"map": "z", "key": "b", "cbor": "?"}"#, "no Base64"),
             (r#"{"map": "z", "key": "b"}"#, "value is missing"),
             (r#"{"counter": "c", "value": 1.5}"#, "whole number"),
+            (r#"{"map": "z", "key": "b", "value": 0.12345678901234567890123}"#, "digits"),
             (r#"{"end": 1}"#, "first line is missing"),
             (r#"{"sealed": "g"} {"end": 1}"#, "has 0 records"),
             ("{map: 1}", "no JSON"),

@@ -23,7 +23,7 @@ pub(super) const DRAIN: &str = "Examples:
   chinwag drain --connect 10.0.0.2:8080 --secret-file town.key
 
 Others send their messages elsewhere from then on, so that none is lost. The command returns once the node has ended, and lists \
-what it could not hand over. A node that other machines reach takes this from them only with --remote-stop; otherwise send its process SIGTERM, which does the same.";
+what it could not hand over, which is a failure. A node that other machines reach takes this from them only with --remote-stop; otherwise send its process SIGTERM, which does the same.";
 
 /// The examples of `chinwag stop`.
 pub(super) const STOP: &str = "Examples:
@@ -41,9 +41,12 @@ pub(crate) struct StopArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct DrainArgs {
-    /// Fail if the node could not hand over everything; it ends in any case
+    /// Fail if the node could not hand over everything; it ends in any case; this is the default
     #[arg(long)]
-    pub(super) strict: bool,
+    strict: bool,
+    /// Succeed although the node could not hand over everything
+    #[arg(long, conflicts_with = "strict")]
+    pub(super) force: bool,
     #[command(flatten)]
     pub(super) node: StopArgs,
 }

@@ -30,10 +30,11 @@ pub(crate) struct TagsArgs {
 }
 
 pub(super) async fn run(TagsArgs { set, rem, connect }: TagsArgs) -> Result<(), Failure> {
+    let set = values::each_once("--set", &set).map_err(Failure::Misuse)?;
     let is_json = connect.json;
     let client = Client::new(connect)?;
     let removals = rem.concat().into_iter().map(|name| vec![name.into()]);
-    for change in removals.chain(set.concat().into_iter().map(|(name, value)| vec![name.into(), value])) {
+    for change in removals.chain(set.into_iter().map(|(name, value)| vec![name.into(), value])) {
         client.ask("membership", "tag", change).await?;
     }
     let me = client.stated_address().await?;

@@ -14,7 +14,7 @@ use crate::{
     output::escape::plain,
     system::ending::note,
     verbs::{
-        call::{arguments, data, json_or_text},
+        call::{arguments, data, json_or_text, respelled},
         client::{Client, ConnectArgs, Failure},
     },
 };
@@ -96,6 +96,7 @@ pub(super) async fn publish(PubArgs { gid, topic, message, lines, connect }: Pub
         None | Some("-") => {}
         Some(_) => return Err(Failure::Misuse("--lines reads standard input; leave out the message".to_owned())),
     }
+    let mut has_noted = false;
     for number in 1_u64.. {
         let mut bytes = Vec::new();
         let most = Limits::default().bytes;
@@ -105,11 +106,7 @@ pub(super) async fn publish(PubArgs { gid, topic, message, lines, connect }: Pub
             length if length > most => return Err(format!("line {number} has more than {most} bytes").into()),
             _ => {}
         }
-        let (line, is_malformed) = encoding_rs::UTF_8.decode_with_bom_removal(&bytes);
-        if is_malformed {
-            note(&format!("line {number} is not UTF-8, and is published with U+FFFD in place of the other bytes"));
-        }
-        let published = match json_or_text(line.trim_end_matches(['\r', '\n'])) {
+        let published = match message_of(&bytes, &mut has_noted) {
             Ok(message) => publish(message).await,
             Err(why) => Err(why.into()),
         };
@@ -117,6 +114,21 @@ pub(super) async fn publish(PubArgs { gid, topic, message, lines, connect }: Pub
             .inspect_err(|_| note(&format!("{} lines are published, and line {number} has failed", number - 1)))?;
     }
     Ok(())
+}
+
+/// Reads a line of `--lines`. Only the first number that changes its spelling gets a note.
+fn message_of(line: &[u8], has_noted: &mut bool) -> Result<Value, String> {
+    let line = str::from_utf8(line).map_err(|why| format!("the line is not UTF-8 ({why}); `iconv` converts it"))?;
+    let line = line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
+    let message = json_or_text(line)?;
+    if !*has_noted && let Some(read) = respelled(line, &message) {
+        *has_noted = true;
+        note(&format_args!(
+            "the line {} is published as the number {read}; for text, put it in double quotes",
+            line.trim()
+        ));
+    }
+    Ok(message)
 }
 
 pub(super) async fn subscribe(

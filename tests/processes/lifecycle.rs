@@ -99,7 +99,7 @@ async fn the_last_holder_of_values_refuses_a_replicated_write_and_its_drain_says
     until("it is alone", async || nodes[1].group("town").members().await.unwrap().len() == 1).await;
     let (is_written, said) = command(last, "counter town visits --add 1 --replicated").await;
     assert!(!is_written && said.contains("no other member"), "{said}");
-    let (has_ended, said) = command(last, "drain").await;
+    let (has_ended, said) = command(last, "drain --force").await;
     assert!(has_ended && said.contains("not handed over, values: the values of town"), "{said}");
 }
 
@@ -132,12 +132,12 @@ async fn stop_and_drain_behind_a_proxy_take_no_timeout_for_the_end_of_the_node()
 }
 
 #[tokio::test]
-async fn a_strict_drain_fails_only_if_it_leaves_something_behind() {
+async fn a_drain_fails_only_if_it_leaves_something_behind() {
     let nodes = town(2).await;
     nodes[0].group("town").counter("visits").add(1).await.unwrap();
     assert!(command(nodes[0].addr(), "drain --strict").await.0);
     until("it is alone", async || nodes[1].group("town").members().await.unwrap().len() == 1).await;
-    let (is_clean, said) = command(nodes[1].addr(), "drain --strict").await;
+    let (is_clean, said) = command(nodes[1].addr(), "drain").await;
     assert!(!is_clean && said.contains("has ended") && said.contains("has not handed over everything"), "{said}");
 }
 

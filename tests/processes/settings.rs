@@ -216,7 +216,7 @@ fn a_backup_works_with_the_lowest_limit_on_messages() {
     let at = node.node.to_string();
     let imported = run(&["import", "g", file.to_str().unwrap(), "--connect", &at]);
     assert!(imported.status.success(), "{imported:?}");
-    assert_eq!(text(&run(&["export", "g", "--connect", &at]).stdout).lines().count(), 2);
+    assert_eq!(text(&run(&["export", "g", "--plain", "--connect", &at]).stdout).lines().count(), 2);
 }
 
 #[test]

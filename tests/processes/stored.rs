@@ -338,7 +338,7 @@ fn a_node_continues_with_the_data_directory_of_d05ffe21_and_has_its_values() {
 
 #[test]
 fn a_node_imports_the_export_of_dee50ec4() {
-    import_and_export(released("../dee50ec4/export.jsonl"), &["export", "town"]);
+    import_and_export(released("../dee50ec4/export.jsonl"), &["export", "town", "--plain"]);
 }
 
 #[test]
