@@ -65,7 +65,8 @@ pub enum Question {
         /// For how long the asker has been asking. It is told of a constructor that has failed between two of its questions.
         waited: Duration,
     },
-    /// Offers the state of a key. The answer is [`Answer::Taken`], [`Answer::Refused`], [`Answer::Full`] or [`Answer::Failed`].
+    /// Offers the state of a key. The answer is [`Answer::Taken`], [`Answer::Refused`], [`Answer::Full`], [`Answer::Failed`] or
+    /// [`Answer::Unreadable`].
     Take {
         /// The key.
         key: Text,
@@ -156,8 +157,10 @@ pub enum Answer {
     Refused,
     /// The host has as many instances as it may have.
     Full(u64),
-    /// The constructor has failed, or the state cannot be read, for this reason.
+    /// The key has not started, for this reason.
     Failed(String),
+    /// The host cannot read the state that it was offered, for this reason.
+    Unreadable(String),
 }
 
 impl Request {

@@ -362,7 +362,8 @@ impl Host {
             (Question::Holds { key, .. }, Answer::Absent) => self.note_absence(member, key, token),
             (
                 Question::Take { key, handover, .. },
-                answer @ (Answer::Taken | Answer::Refused | Answer::Full(_) | Answer::Failed(_)),
+                answer
+                @ (Answer::Taken | Answer::Refused | Answer::Full(_) | Answer::Failed(_) | Answer::Unreadable(_)),
             ) => self.note_fate(time, key, (member, handover), answer),
             (Question::Read { key, .. }, Answer::Part(part)) => {
                 self.note_arrival_answer(time, &key, token, Some(&part))
@@ -416,7 +417,13 @@ impl Host {
                 // further returns would probably lose their states, too
                 self.returning = Returning::Done;
             }
-            InstancePhase::Starting { giver, .. } => self.conclude_take(giver, key, Answer::Failed(why)),
+            InstancePhase::Starting { giver, .. } => {
+                let answer = match failure {
+                    Failure::Transient(_) => Answer::Failed(why),
+                    Failure::Unreadable(_) => Answer::Unreadable(why),
+                };
+                self.conclude_take(giver, key, answer);
+            }
             _ => {}
         }
         self.outputs.push_back(Output::Changed(key.clone()));

@@ -5,6 +5,8 @@
 //! | returns a key | the owner | starts the key again |
 //! | cannot read the state | each other host, by rank | keeps the bytes, and fails the key's messages |
 //! | drains | each other host, by rank | loses the state |
+//!
+//! A host that may take the state later is passed for now, and asked again.
 
 use std::{ops::Bound, time::Duration};
 
@@ -40,6 +42,11 @@ const MAX_RESTORING_PAUSE: Duration = Duration::from_secs(5);
 
 /// How many keys a step looks at. A guess: they take a fraction of a millisecond.
 const MAX_SCANNED: usize = 4_096;
+
+/// Returns the pause before the next start of a state whose starts have failed for this long.
+fn restoring_pause(failing: Duration) -> Duration {
+    (failing / 2).clamp(FAILURE_PAUSE, MAX_RESTORING_PAUSE)
+}
 
 impl Host {
     /// Returns whether a step of the return is due soon.
@@ -100,7 +107,7 @@ impl Host {
         if failing >= RESTORING_TIME {
             return false;
         }
-        restoring.due = Some(now + (failing / 2).clamp(FAILURE_PAUSE, MAX_RESTORING_PAUSE));
+        restoring.due = Some(now + restoring_pause(failing));
         held.phase = InstancePhase::Stopped(StoppedState::new(restoring.state.clone()));
         true
     }
@@ -121,7 +128,12 @@ impl Host {
 
     pub(super) fn offer_states(&mut self, time: Time) {
         for key in std::mem::take(&mut self.unoffered) {
-            self.offer_state(time, &key);
+            match self.keys.get(&key).map(|held| &held.phase) {
+                Some(InstancePhase::Stopped(stopped)) if time.now < stopped.due && !self.is_draining => {
+                    self.unoffered.insert(key);
+                }
+                _ => self.offer_state(time, &key),
+            }
         }
     }
 
@@ -137,7 +149,8 @@ impl Host {
 
     /// Offers the state of a stopped key to the next host that may take it.
     pub(super) fn offer_state(&mut self, time: Time, key: &Text) {
-        let Some(&HeldKey { hash, term, birth, phase: InstancePhase::Stopped(ref stopped) }) = self.keys.get(key)
+        let Some(&mut HeldKey { hash, term, birth, phase: InstancePhase::Stopped(ref mut stopped) }) =
+            self.keys.get_mut(key)
         else {
             return;
         };
@@ -146,16 +159,24 @@ impl Host {
             Some(_) => Handover::Trial,
             None => Handover::Return,
         };
-        let may_take =
-            |host: &Nid| *host != self.me && !stopped.refusals.contains(&(*host, self.view.hosting_of(host), handover));
+        let may_take = |host: &Nid| {
+            *host != self.me
+                && !stopped.deferrals.contains(host)
+                && !stopped.refusals.contains(&(*host, self.view.hosting_of(host), handover))
+        };
         let next = match handover {
             Handover::Return => self.view.owner(hash).filter(may_take),
             Handover::Trial | Handover::Final => self.view.first_host(hash, may_take),
         };
         let length = stopped.state.bytes().len();
         match next {
+            None if !stopped.deferrals.is_empty() => {
+                stopped.deferrals.clear();
+                self.unoffered.insert(key.clone());
+            }
             None => {
-                self.stop_offering(time, key, handover, stopped.refusal.clone().unwrap_or_else(|| NO_HEIR.to_owned()))
+                let why = stopped.refusal.clone().unwrap_or_else(|| NO_HEIR.to_owned());
+                self.stop_offering(time, key, handover, why);
             }
             Some(_) if length > MAX_STATE_BYTES => {
                 self.stop_offering(
@@ -231,19 +252,26 @@ impl Host {
     /// Takes a host's answer to an offer.
     pub(super) fn note_fate(&mut self, time: Time, key: Text, (host, handover): (Nid, Handover), answer: Answer) {
         let Some(HeldKey { phase: InstancePhase::Stopped(stopped), .. }) = self.keys.get_mut(&key) else { return };
-        let why = match answer {
+        let failing = time.now.saturating_sub(stopped.failing_since.unwrap_or(time.now));
+        let lasting = match answer {
             Answer::Taken => return self.release(&key),
-            Answer::Full(most) => format!("each other host has as many instances as it may have, such as {most}"),
-            Answer::Failed(why) => why,
-            _ if handover == Handover::Return => "its owner is not ready".to_owned(),
-            // the host is not ready, or this one has yet to hear that it drains
-            _ => {
-                self.unoffered.insert(key);
-                return;
+            Answer::Full(_) | Answer::Failed(_) if handover == Handover::Trial && failing < RESTORING_TIME => {
+                stopped.failing_since.get_or_insert(time.now);
+                stopped.due = time.now + restoring_pause(failing);
+                None
             }
+            Answer::Full(most) => Some(format!("each other host has as many instances as it may have, such as {most}")),
+            Answer::Failed(why) | Answer::Unreadable(why) => Some(why),
+            _ if handover == Handover::Return => Some("its owner is not ready".to_owned()),
+            // the host is not ready, or this one has yet to hear that it drains
+            _ => None,
         };
-        stopped.refusals.insert((host, self.view.hosting_of(&host), handover));
-        stopped.refusal = (handover == Handover::Final).then_some(why);
+        if let Some(why) = lasting {
+            stopped.refusals.insert((host, self.view.hosting_of(&host), handover));
+            stopped.refusal = (handover == Handover::Final).then_some(why);
+        } else {
+            stopped.deferrals.insert(host);
+        }
         self.offer_state(time, &key);
     }
 }

@@ -90,13 +90,27 @@ pub(super) struct StoppedState {
     pub refusals: BTreeSet<(Nid, Option<u64>, Handover)>,
     /// Why the last of these has not.
     pub refusal: Option<String>,
+    /// The hosts that may take it later. They get another offer once all others have had theirs.
+    pub deferrals: BTreeSet<Nid>,
+    /// When a host that may be able to read it has first failed to start it.
+    pub failing_since: Option<Duration>,
+    /// When the next round of offers may begin.
+    pub due: Duration,
     /// Set if this host cannot read it.
     pub unreadable: Option<String>,
 }
 
 impl StoppedState {
     pub(super) fn new(state: Packed) -> Box<StoppedState> {
-        Box::new(StoppedState { state, refusals: BTreeSet::new(), refusal: None, unreadable: None })
+        Box::new(StoppedState {
+            state,
+            refusals: BTreeSet::new(),
+            refusal: None,
+            deferrals: BTreeSet::new(),
+            failing_since: None,
+            due: Duration::ZERO,
+            unreadable: None,
+        })
     }
 }
 

@@ -96,6 +96,24 @@ fn a_state_that_no_host_can_read_fails_its_calls_until_one_can_or_it_is_dropped(
 }
 
 #[test]
+fn a_host_that_can_read_a_state_gets_it_once_its_constructor_succeeds() {
+    let is_down = Arc::new(AtomicBool::new(true));
+    run(cluster(1), moving_rooms, async |net, journal| {
+        let keys = keys(3);
+        start_on_first(&net, &journal, &keys).await;
+        for host in [2, 3] {
+            replace_hosting(&net, host, next_rooms(&net.node(host), &journal)).await;
+        }
+        drain_whole(&net, 1).await;
+        rooms_with_database(is_down.clone())(&net.node(0), &journal).start().await.unwrap();
+        net.advance(20 * SECOND).await;
+        is_down.store(false, SeqCst);
+        net.advance(6 * SECOND).await;
+        assert_counts(&net, &keys, 2).await;
+    });
+}
+
+#[test]
 fn a_drain_ends_once_the_next_host_has_the_bytes_although_its_constructor_fails() {
     let is_down = Arc::new(AtomicBool::new(true));
     run(cluster(1), rooms_with_database(is_down.clone()), async |net, journal| {
