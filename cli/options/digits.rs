@@ -1,12 +1,19 @@
 //! Finds the numbers in JSON or JSON5 whose digits a value cannot keep.
 //!
-//! An integer keeps its digits at any length. Any other number becomes a 64-bit float, which holds 15 to 17 of them.
+//! An integer keeps its digits at any length in JSON, and up to 128 bits in JSON5. Any other number becomes a 64-bit float, which holds
+//! 15 to 17 of them.
+
+use std::cell::LazyCell;
+
+use serde::de::IgnoredAny;
 
 use super::typed::after_comments;
 
 /// Refuses a valid text of JSON or JSON5 if one of its numbers would be rounded.
 pub(crate) fn check(json: &str) -> Result<(), String> {
-    match words(json).find(|word| is_rounded(word)) {
+    let is_strict = LazyCell::new(|| serde_json::from_str::<IgnoredAny>(after_comments(json)).is_ok());
+    let is_float = |word: &str| word.contains(['.', 'e', 'E']) || (is_beyond_128_bits(word) && !*is_strict);
+    match words(json).find(|word| is_float(word) && is_rounded(word)) {
         Some(number) => {
             Err(format!("the number {number} has more digits than a value keeps; quote it to keep it as text"))
         }
@@ -41,8 +48,14 @@ pub(super) fn skip_string(letters: &mut std::str::Chars<'_>, quote: char) {
     }
 }
 
+fn is_beyond_128_bits(word: &str) -> bool {
+    word.ends_with(|letter: char| letter.is_ascii_digit())
+        && word.parse::<u128>().is_err()
+        && word.parse::<i128>().is_err()
+}
+
 fn is_rounded(word: &str) -> bool {
-    let Some(number) = word.parse::<f64>().ok().filter(|_| word.contains(['.', 'e', 'E'])) else { return false };
+    let Ok(number) = word.parse::<f64>() else { return false };
     let typed = significant(word);
     // programs print a float with its fewest digits, or with a fixed number of them
     let fixed = format!("{number:.*e}", typed.len().saturating_sub(1).min(MAX_DIGITS));
@@ -66,11 +79,13 @@ mod tests {
     fn a_number_is_refused_only_if_it_would_be_rounded() {
         for kept in [
             "[0.1, 1.10, -0.0, 8612e47, 5e-324, 0.10000000000000001, 5.684341886080802e-14, .5, 1.]",
-            "123456789012345678901234567890",
+            "[1234567890123456789012345678901234567890123]",
+            "{id: 123456789012345678901234567890, a1: 0x10}",
             r#"{"a\" 0.12345678901234567890123": '0.12345678901234567890123', e: true} // 0.12345678901234567890123"#,
         ] {
             assert_eq!(check(kept), Ok(()), "{kept}");
         }
+        assert!(check("{id: 1234567890123456789012345678901234567890123}").is_err());
         for rounded in ["1234567890.123456789012", "9007199254740993.0", "-1e-400", "0.1000000000000000001"] {
             for text in [rounded.to_owned(), format!("/* 1 */ {{price: ['nut',{rounded}]}}")] {
                 assert!(check(&text).is_err_and(|why| why.contains(rounded)), "{text}");

@@ -208,6 +208,7 @@ pub(crate) fn tag(text: &str) -> (String, Value) {
                 && serde_json::to_string(value).is_ok_and(|shown| shown == typed)
     };
     let json = wire::decode_plain(typed.as_bytes(), &Limits::default()).ok().filter(is_kept);
+    let json = json.filter(|_| super::digits::check(typed).is_ok());
     (name.trim().to_owned(), json.unwrap_or_else(|| typed.into()))
 }
 

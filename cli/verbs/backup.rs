@@ -93,7 +93,7 @@ pub(super) async fn page(
 
 pub(super) async fn export(ExportArgs { gid, sealed: _, plain, stale, connect }: ExportArgs) -> Result<(), Failure> {
     let seal = |key, value: Value| (!plain).then(|| Value::from(Object::from_iter([(key, value)])));
-    // this comes first, so that an export that fails leaves a file that is refused
+    // this comes first, so that an export that is cut short leaves a file that is refused
     print_lines(seal(SEALED, gid.as_str().into()).as_slice())?;
     let client = Client::new(connect)?;
     let members = if stale { None } else { cluster::members_if_listed(&client).await? };

@@ -238,7 +238,7 @@ impl Client {
         match self.try_call(Call::new(Gid::local(), "status", "get", vec!["prefix".into()]), self.timeout).await {
             Ok(prefix) => drop(node.insert("prefix", prefix.into_value())),
             // only a node that is mounted under a prefix has that key
-            Err(why) if why.is_answer() => {}
+            Err(why) if why.is_answer() && !matches!(why.kind, ErrorKind::Busy | ErrorKind::Stopping) => {}
             Err(why) => return Err(self.failure(&why).await),
         }
         NodeAddr::from_value(&node.into())
