@@ -7,7 +7,7 @@ use std::cell::LazyCell;
 
 use serde::de::IgnoredAny;
 
-use super::typed::after_comments;
+use super::typed::{after_comments, skip_string};
 
 /// Refuses a valid text of JSON or JSON5 if one of its numbers would be rounded.
 pub(crate) fn check(json: &str) -> Result<(), String> {
@@ -39,13 +39,6 @@ fn words(mut rest: &str) -> impl Iterator<Item = &str> {
             rest = letters.as_str();
         }
     })
-}
-
-/// Passes over the rest of a string that has begun with this quote.
-pub(super) fn skip_string(letters: &mut std::str::Chars<'_>, quote: char) {
-    while letters.find(|next| [quote, '\\'].contains(next)) == Some('\\') {
-        letters.next();
-    }
 }
 
 fn is_beyond_128_bits(word: &str) -> bool {

@@ -15,10 +15,7 @@ use chinwag::{
 };
 use json5::char::{is_json5_line_terminator, is_json5_whitespace};
 
-use crate::options::{
-    addresses::{self, Flaws},
-    digits::skip_string,
-};
+use crate::options::addresses::{self, Flaws};
 
 /// The limit on the nesting of what a person types.
 const MAX_DEPTH: usize = 128;
@@ -83,6 +80,13 @@ pub(crate) fn after_comments(mut text: &str) -> &str {
             Some((_, rest)) => text = rest,
             None => return text,
         }
+    }
+}
+
+/// Passes over the rest of a string that has begun with this quote.
+pub(super) fn skip_string(letters: &mut std::str::Chars<'_>, quote: char) {
+    while letters.find(|next| [quote, '\\'].contains(next)) == Some('\\') {
+        letters.next();
     }
 }
 

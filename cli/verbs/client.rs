@@ -235,8 +235,8 @@ impl Client {
         let ip = self.ask("status", "get", vec!["ip".into()]).await?;
         let port = self.ask("status", "get", vec!["port".into()]).await?;
         let mut node = Object::from_iter([("ip", ip), ("port", port)]);
-        match self.try_call(Call::new(Gid::local(), "status", "get", vec!["prefix".into()]), self.timeout).await {
-            Ok(prefix) => drop(node.insert("prefix", prefix.into_value())),
+        match self.try_call(Call::new(Gid::local(), "status", "get", vec!["mountedAt".into()]), self.timeout).await {
+            Ok(prefix) => drop(node.insert("mountedAt", prefix.into_value())),
             // only a node that is mounted under a prefix has that key
             Err(why) if why.is_answer() && !matches!(why.kind, ErrorKind::Busy | ErrorKind::Stopping) => {}
             Err(why) => return Err(self.failure(&why).await),

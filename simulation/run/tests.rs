@@ -356,7 +356,7 @@ spoiled! {
     a_swap_in_a_room_is_found: "a key runs each line once, and in order", clients(&["chat"]), async |net, _| {
         net.state::<Rooms>().lock().handled.values_mut().find(|numbers| numbers.len() > 1).unwrap().swap(0, 1);
     };
-    an_early_break_is_found: "a tie breaks after the last lines of its client", clients(&["chat"]), async |net, _| {
+    an_early_break_is_found: "a tie breaks after the last lines of its client", clients(&["chat"; 4]), async |net, _| {
         *net.state::<Rooms>().lock().handled_before_break.values_mut().next().unwrap() = 0;
     };
     a_line_that_a_room_lacks_is_found: "each line for a key has run, or was reported", clients(&["chat"]), async |net, _| {

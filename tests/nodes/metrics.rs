@@ -162,8 +162,17 @@ impl Part for Host {
     }
 }
 
+/// Reports as a host of keys does.
+struct KeyHost;
+
+impl Part for KeyHost {
+    fn report(&self, report: &mut PartReport) {
+        report.count("lostStates", 0);
+    }
+}
+
 /// Each alert, and how the series that contain some text change for it over an hour. `_` is a minute without the series.
-const INCIDENTS: [(&str, &[(&str, &str)]); 24] = [
+const INCIDENTS: [(&str, &[(&str, &str)]); 25] = [
     ("MemberFailed", &[("event=\"failed\",cause=\"silent\"", "0x9 1x50")]),
     ("MembersComeAndGo", &[("event=\"rejoined\"", "0+1x60")]),
     ("ViewsDiffer", &[("chinwag_members{status=\"alive\"", "2x60")]),
@@ -190,6 +199,7 @@ const INCIDENTS: [(&str, &[(&str, &str)]); 24] = [
     ("PartInTrouble", &[("chinwag_part_trouble", "1x60")]),
     ("EntityStoreFails", &[("storeFailures", "0+1x60")]),
     ("EntitiesSlow", &[("chinwag_part_call_duration_seconds_bucket", "0x60"), ("le=\"+Inf\"", "0+1x60")]),
+    ("KeyStatesLost", &[("lostStates", "0x9 1x50")]),
     ("EntityPublicationsLost", &[("lostPublications", "0x9 1x50")]),
 ];
 
@@ -199,7 +209,7 @@ async fn each_alert_fires_on_the_series_that_a_node_writes() {
     let folder = Folder::new("alerts");
     let builder =
         Node::builder().port(0).secret(CLUSTER).min_members(2).data_dir(folder.path()).part("entities.doc", |_| Host);
-    let node = builder.start().await.unwrap();
+    let node = builder.part("keys.chat.rooms", |_| KeyHost).start().await.unwrap();
     let _ = node.call(Gid::local(), "nobody", "nothing", ()).await.unwrap_err();
     let text = scrape(node.server().address(), &format!("Authorization: Bearer {CLUSTER}\r\n")).1;
     node.stop().await;

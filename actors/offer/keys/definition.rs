@@ -16,9 +16,9 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{
     host::{Plan, keep_hosting},
     instance::{KeyInstance, Moving, Recipe, State, Unwritten},
+    revocable::with_revocable,
     status::{Hostings, KEYS_PART_PREFIX, resume},
     threads::Threads,
-    unanswered::with_revocable,
 };
 use crate::{
     handle::{Group, NodeHandle},

@@ -13,6 +13,7 @@ mod host;
 mod instance;
 mod keeping;
 mod pending;
+mod revocable;
 mod status;
 mod threads;
 mod unanswered;

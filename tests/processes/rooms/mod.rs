@@ -136,7 +136,7 @@ async fn the_lines_of_a_client_that_has_vanished_end() {
         ("connection", "upgrade"),
         ("upgrade", "websocket"),
         ("sec-websocket-version", "13"),
-        ("sec-websocket-key", "a"),
+        ("sec-websocket-key", "AAAAAAAAAAAAAAAAAAAAAA=="),
     ];
     let request = headers.into_iter().fold(TestRequest::get(), TestRequest::insert_header).to_http_request();
     let silence: Pin<Box<dyn Stream<Item = _>>> = Box::pin(stream::pending());

@@ -192,9 +192,10 @@ fn a_caller_tells_a_key_that_does_not_run_from_one_without_a_host() {
     run(cluster(2), rooms, async |net, _| {
         let absent = room(&net, 0, "a").if_running().send(Say(0, 0)).await.unwrap_err();
         assert!(absent.has_code(ErrorCode::KeyNotRunning), "{absent:?}");
-        for node in 0..2 {
-            net.node(node).group("all").resign("rooms").await.unwrap();
+        for host in 1..4 {
+            net.node(host).group("all").resign("rooms").await.unwrap();
         }
+        net.advance(SECOND).await;
         for room in [room(&net, 0, "a"), room(&net, 0, "a").if_running()] {
             let outage = room.send(Say(0, 0)).await.unwrap_err();
             assert!(outage.kind == ErrorKind::NoOffer && outage.has_code(ErrorCode::NoKeyHost), "{outage:?}");
