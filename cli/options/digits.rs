@@ -1,6 +1,6 @@
 //! Finds the numbers in JSON or JSON5 whose digits a value cannot keep.
 //!
-//! An integer keeps its digits at any length in JSON, and up to 128 bits in JSON5. Any other number becomes a 64-bit float, which holds
+//! An integer keeps its digits at any length in JSON, and up to 64 bits in JSON5. Any other number becomes a 64-bit float, which holds
 //! 15 to 17 of them.
 
 use std::cell::LazyCell;
@@ -12,11 +12,19 @@ use super::typed::{after_comments, skip_string};
 /// Refuses a valid text of JSON or JSON5 if one of its numbers would be rounded.
 pub(crate) fn check(json: &str) -> Result<(), String> {
     let is_strict = LazyCell::new(|| serde_json::from_str::<IgnoredAny>(after_comments(json)).is_ok());
-    let is_float = |word: &str| word.contains(['.', 'e', 'E']) || (is_beyond_128_bits(word) && !*is_strict);
+    let is_float = |word: &str| word.contains(['.', 'e', 'E']) || (is_beyond_64_bits(word) && !*is_strict);
     match words(json).find(|word| is_float(word) && is_rounded(word)) {
         Some(number) => {
             Err(format!("the number {number} has more digits than a value keeps; quote it to keep it as text"))
         }
+        None => Ok(()),
+    }
+}
+
+/// Refuses a valid text of JSON5 if it has a number that JSON lacks, and would write as `null`.
+pub(crate) fn check_finite(json: &str) -> Result<(), String> {
+    match words(json).find(|word| ["NaN", "Infinity"].contains(&word.trim_start_matches(['+', '-']))) {
+        Some(number) => Err(format!("JSON has no number {number}; quote it to keep it as text")),
         None => Ok(()),
     }
 }
@@ -41,10 +49,10 @@ fn words(mut rest: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-fn is_beyond_128_bits(word: &str) -> bool {
+fn is_beyond_64_bits(word: &str) -> bool {
     word.ends_with(|letter: char| letter.is_ascii_digit())
-        && word.parse::<u128>().is_err()
-        && word.parse::<i128>().is_err()
+        && word.parse::<u64>().is_err()
+        && word.parse::<i64>().is_err()
 }
 
 fn is_rounded(word: &str) -> bool {
@@ -73,12 +81,14 @@ mod tests {
         for kept in [
             "[0.1, 1.10, -0.0, 8612e47, 5e-324, 0.10000000000000001, 5.684341886080802e-14, .5, 1.]",
             "[1234567890123456789012345678901234567890123]",
-            "{id: 123456789012345678901234567890, a1: 0x10}",
+            "{id: 18446744073709551615, least: -9223372036854775808, a1: 0x10}",
             r#"{"a\" 0.12345678901234567890123": '0.12345678901234567890123', e: true} // 0.12345678901234567890123"#,
         ] {
             assert_eq!(check(kept), Ok(()), "{kept}");
         }
-        assert!(check("{id: 1234567890123456789012345678901234567890123}").is_err());
+        for wide in ["18446744073709551617", "-9223372036854775809", "1234567890123456789012345678901234567890123"] {
+            assert!(check(&format!("{{id: {wide}}}")).is_err(), "{wide}");
+        }
         for rounded in ["1234567890.123456789012", "9007199254740993.0", "-1e-400", "0.1000000000000000001"] {
             for text in [rounded.to_owned(), format!("/* 1 */ {{price: ['nut',{rounded}]}}")] {
                 assert!(check(&text).is_err_and(|why| why.contains(rounded)), "{text}");

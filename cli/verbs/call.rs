@@ -291,7 +291,12 @@ pub(crate) fn data(text: &str) -> Result<Value, Failure> {
     if input.as_deref() == Some("") {
         return Err(Failure::Misuse("standard input is empty; write '\"-\"' for the text -".to_owned()));
     }
-    argument(1, line.unwrap_or(text)).map_err(Failure::Misuse)
+    let text = line.unwrap_or(text);
+    let value = argument(1, text).map_err(Failure::Misuse)?;
+    if value.as_str().is_none() {
+        digits::check_finite(text).map_err(Failure::Misuse)?;
+    }
+    Ok(value)
 }
 
 /// Adds the tags that members must have to the arguments of a call.

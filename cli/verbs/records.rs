@@ -47,7 +47,7 @@ pub(super) fn check(text: &str, mut needs_seal: bool) -> Result<Vec<Record<'_>>,
         |(line, _)| (line, "the sealed export that begins here has no last line, so it is cut off".to_owned());
     let values = split(text)?;
     if values.is_empty() {
-        return Err((1, "the file is empty, so it may be cut off".to_owned()));
+        return Err((1, "the file is empty or has no record, so it may be cut off".to_owned()));
     }
     for record in values {
         let value = record.read()?;

@@ -8,6 +8,7 @@ use chinwag::{
 use clap::{Args, Subcommand};
 
 use crate::{
+    options::values,
     output::{
         escape::plain,
         listing::{Listing, Tone, print_json},
@@ -124,6 +125,8 @@ pub(super) enum ServiceKind {
 /// Puts a service on nodes.
 pub(super) async fn put(args: PutArgs, kind: ServiceKind) -> Result<(), Failure> {
     let PutArgs { service, methods, group, permanent, connect } = args;
+    let sources = methods.iter().map(|(name, source)| (name.clone(), source.as_str().into())).collect();
+    values::each_once("the command", &[sources]).map_err(Failure::Misuse)?;
     let functions = methods.iter().map(|(name, source)| (name.as_str(), Function::new(source.as_str())));
     let functions = Value::Object(functions.collect());
     let offered = kind == ServiceKind::Offered;

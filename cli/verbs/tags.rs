@@ -31,6 +31,9 @@ pub(crate) struct TagsArgs {
 
 pub(super) async fn run(TagsArgs { set, rem, connect }: TagsArgs) -> Result<(), Failure> {
     let set = values::each_once("--set", &set).map_err(Failure::Misuse)?;
+    if let Some((name, _)) = set.iter().find(|(name, _)| rem.iter().flatten().any(|removed| removed == name)) {
+        return Err(Failure::Misuse(format!("--set and --rem both name {name}")));
+    }
     let is_json = connect.json;
     let client = Client::new(connect)?;
     let removals = rem.concat().into_iter().map(|name| vec![name.into()]);

@@ -110,8 +110,7 @@ pub(super) async fn publish(PubArgs { gid, topic, message, lines, connect }: Pub
             Ok(message) => publish(message).await,
             Err(why) => Err(why.into()),
         };
-        published
-            .inspect_err(|_| note(&format!("{} lines are published, and line {number} has failed", number - 1)))?;
+        published.inspect_err(|_| note(&format!("line {number} has failed, and all earlier ones are published")))?;
     }
     Ok(())
 }
@@ -124,7 +123,7 @@ fn message_of(line: &[u8], has_noted: &mut bool) -> Result<Value, String> {
     if !*has_noted && let Some(read) = respelled(line, &message) {
         *has_noted = true;
         note(&format_args!(
-            "the line {} is published as the number {read}; for text, put it in double quotes",
+            "the line {} is published as the number {read}; for text, put it in double quotes; later lines get no such note",
             line.trim()
         ));
     }

@@ -65,6 +65,9 @@ fn a_command_changes_no_number_and_no_byte_in_silence() {
         let why = piped(&node, &format!("map set chat m key {value}"), "").unwrap_err();
         assert!(why.contains("more digits"), "{why}");
     }
+    let why = piped(&node, "map set chat m key '{least: -Infinity}'", "").unwrap_err();
+    assert!(why.contains("JSON has no number -Infinity"), "{why}");
+    piped(&node, "map set chat m word NaN", "").unwrap();
     assert_eq!(piped(&node, "map get chat m key", ""), Ok("1.25\n".into()));
 
     let published = output_of(&node, "pub chat t --lines", b"20.50\n21.50\nM\xfcller\n");
@@ -82,11 +85,13 @@ fn a_repeated_option_does_not_give_one_name_two_values() {
         ("query status get sid", "--tag"),
         ("members", "--tag"),
         ("tags", "--set"),
+        ("routes put math", ""),
         ("groups put lunch 127.0.0.1:1", "--option"),
     ] {
         let why = piped(&node, &format!("{command} {option} rack=a {option} rack=b"), "").unwrap_err();
         assert!(why.contains("gives rack two values"), "{command}: {why}");
     }
+    assert!(piped(&node, "tags --set rack=b --rem rack", "").unwrap_err().contains("both name rack"));
     piped(&node, "query status get sid --tag rack=a --tag rack=a", "").unwrap();
 }
 
