@@ -131,6 +131,7 @@ impl Effects {
             ));
         }
         call.id = Some(self.id_of(kind, &call, sorted));
+        call.has_brief_id = !self.call.has_lasting_id();
         // the handler keeps an eighth of its time to deal with a failure
         let time = self.end.saturating_duration_since(Instant::now()).mul_f64(0.875);
         let answer = Sender::of(&self.sender.node, &self.sender.gid, kind).finish(call, time, None).await;

@@ -42,6 +42,7 @@ pub struct Entities<E> {
     resources: Resources,
     quota: Quota,
     idle: Duration,
+    id_time: Duration,
     memory: Option<usize>,
     wakes_per_second: usize,
     own_thread: bool,
@@ -59,6 +60,7 @@ impl<E: Entity> Entities<E> {
             resources: Resources::default(),
             quota: Quota::new(1_024),
             idle,
+            id_time: Duration::from_mins(10),
             memory: None,
             wakes_per_second: 1_000,
             own_thread: false,
@@ -95,6 +97,12 @@ impl<E: Entity> Entities<E> {
     /// Sets after how long without a call an entity leaves memory. Cached reads do not count. Default: 2 minutes.
     pub fn idle_after(self, idle: Duration) -> Entities<E> {
         Entities { idle, ..self }
+    }
+
+    /// Sets how long an entity remembers an id that a caller has chosen, however many calls follow. A key takes 262,144 such calls in
+    /// this time, and refuses further ones with `Busy`. Default: 10 minutes.
+    pub fn keep_ids_for(self, id_time: Duration) -> Entities<E> {
+        Entities { id_time, ..self }
     }
 
     /// Sets how many bytes the idle entities of this kind may take. Past it, the longest idle ones leave memory. Default: a sixteenth of the
@@ -147,7 +155,8 @@ impl<E: Entity> Entities<E> {
         let kind = E::KIND;
         let version = E::STATE_VERSION;
         let names = self.methods.iter().map(|(name, _)| *name).collect();
-        let Entities { store, internal, resources, quota, idle, memory, wakes_per_second, own_thread, .. } = self;
+        let Entities { store, internal, resources, quota, idle, id_time, memory, wakes_per_second, own_thread, .. } =
+            self;
         Ok(Box::new(move |node| {
             let sender = Sender::of(node, &gid, kind);
             let status = Status::new(kind, memory.or(node.memory().map(|bytes| bytes / 16)).unwrap_or(1 << 30));
@@ -165,6 +174,7 @@ impl<E: Entity> Entities<E> {
                 resources: Arc::new(resources),
                 quota,
                 idle,
+                id_time,
                 wakes_per_second,
                 status,
                 in_use,

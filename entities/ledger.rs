@@ -8,22 +8,22 @@
 //! A write must not cost more because of earlier calls. Tables of version 2 therefore keep each id, and each sender that has fallen quiet, in
 //! an [entry](crate::store::Entry) beside the row, which is written once.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, time::Duration};
 
 use chinwag::actors::offer::Numbers;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    ids::{Ids, OfId},
     store::{Entry, EntryChange},
     wire::{CallNumber, Envelope, MAX_BYTES},
 };
 
-/// How long the id of a caller is kept, in milliseconds, and how many are kept so long.
-pub(crate) const ID_TIME: i64 = 24 * 3_600_000;
-const LASTING_IDS: usize = 1_024;
+/// The most ids that have to stay. None of these is dropped, so a further one is refused. A host loads them all when it takes the key.
+const MAX_IDS: usize = 262_144;
 
-/// The most ids whose calls are within their deadlines. These are never dropped, so a further one is refused.
-const MAX_IDS: usize = 8_192;
+/// The same for tables of version 1, where each write writes them all.
+const MAX_IDS_IN_ROW: usize = 8_192;
 
 /// How long a sender is kept after its last call, which is longer than any deadline, and how many are kept.
 const SENDER_TIME: i64 = 15 * 60_000;
@@ -38,14 +38,14 @@ pub(crate) struct Ledger {
     horizon: u64,
     /// The sender that has called last comes last.
     senders: Vec<OfSender>,
-    ids: VecDeque<OfId>,
+    ids: Ids,
     /// The first place of the row's entries, and the next free one. Entries before the first are those of a former row.
     places: Option<[i64; 2]>,
     /// The places of entries that are no longer needed. Each write removes a few.
     stale: VecDeque<i64>,
 }
 
-/// Where the store has a sender or an id.
+/// Where the store has a sender.
 #[derive(Debug, Default)]
 struct Kept {
     /// `None` if it is in the row.
@@ -65,23 +65,19 @@ pub(crate) struct OfSender {
     kept: Kept,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct OfId {
-    id: String,
-    method: String,
-    at: i64,
-    deadline: i64,
-    answer: Option<String>,
-    #[serde(skip)]
-    kept: Kept,
-}
-
 /// The text of an entry.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 enum Stored<S, I> {
     Sender(S),
     Id(I),
+}
+
+impl<S: Serialize, I: Serialize> Stored<S, I> {
+    fn at(&self, place: i64) -> EntryChange {
+        // these types have no maps, so they can be written
+        EntryChange { place, text: serde_json::to_string(self).ok() }
+    }
 }
 
 impl OfSender {
@@ -108,7 +104,12 @@ pub(crate) enum Known<'a> {
 impl Ledger {
     /// Creates the ledger of a row, from what [`in_row`](Ledger::in_row) has returned.
     pub(crate) fn new(horizon: u64, senders: Vec<OfSender>, ids: Vec<OfId>, first: Option<i64>) -> Ledger {
-        Ledger { horizon, senders, ids: ids.into(), places: first.map(|first| [first, first]), stale: VecDeque::new() }
+        let places = first.map(|first| [first, first]);
+        let mut ledger = Ledger { horizon, senders, places, ..Ledger::default() };
+        for call in ids {
+            ledger.ids.push(call);
+        }
+        ledger
     }
 
     /// Whether the row has entries. A ledger that was read from it has to be given them before it is used.
@@ -119,29 +120,32 @@ impl Ledger {
     pub(crate) fn add_entries(&mut self, mut entries: Vec<Entry>, now: i64) -> serde_json::Result<()> {
         let Some([first, next]) = &mut self.places else { return Ok(()) };
         entries.sort_unstable_by_key(|entry| entry.place);
+        let mut ids = Vec::new();
         for Entry { place, text } in entries.into_iter().rev() {
             *next = place.saturating_add(1).max(*next);
             let kept = Kept { place: Some(place), is_changed: false };
             match (place >= *first).then(|| serde_json::from_str::<Stored<OfSender, OfId>>(&text)).transpose()? {
-                Some(Stored::Id(known)) => self.ids.push_front(OfId { kept, ..known }),
+                Some(Stored::Id(known)) => ids.push(OfId { place: Some(place), ..known }),
                 Some(Stored::Sender(known)) if self.senders.iter().all(|later| later.sender != known.sender) => {
                     self.senders.insert(0, OfSender { kept, ..known });
                 }
                 _ => self.stale.push_front(place),
             }
         }
-        self.trim_ids(now);
+        for call in ids.into_iter().rev().chain(std::mem::take(&mut self.ids).into_calls()) {
+            self.ids.push(call);
+        }
+        self.ids.trim(now, &mut self.stale);
         Ok(())
     }
 
     /// Returns the memory of a ledger with entries.
     pub(crate) fn bytes(&self) -> usize {
-        let of_id = |known: &OfId| 200 + known.id.len() + known.answer.as_ref().map_or(0, String::len);
-        self.senders.iter().map(OfSender::bytes).chain(self.ids.iter().map(of_id)).sum::<usize>() + 8 * self.stale.len()
+        self.senders.iter().map(OfSender::bytes).sum::<usize>() + self.ids.bytes() + 8 * self.stale.len()
     }
 
     pub(crate) fn has_id(&self, id: &str) -> bool {
-        self.ids.iter().any(|known| known.id == id)
+        self.ids.find(id).is_some()
     }
 
     pub(crate) fn find(&self, call: &Envelope, now: i64) -> Known<'_> {
@@ -151,20 +155,20 @@ impl Ledger {
         if let Some((known, index)) = of_sender.zip(index) {
             return Known::Answered(known.answers[index].1.as_deref());
         }
-        let with_id = call.id.as_ref().and_then(|id| self.ids.iter().rfind(|known| known.id == *id));
+        let with_id = call.id.as_ref().and_then(|id| self.ids.find(id));
         let forgotten = self.horizon.max(of_sender.map_or(0, |known| known.floor.saturating_sub(1)));
-        let is_full = || self.ids.iter().filter(|known| known.deadline > now).count() >= MAX_IDS;
+        let most_ids = if self.has_entries() { MAX_IDS } else { MAX_IDS_IN_ROW };
         match with_id {
             Some(known) if known.method != call.method => Known::IdTaken(&known.method),
             Some(known) => Known::Answered(known.answer.as_deref()),
             None if number <= forgotten => Known::Forgotten(forgotten),
-            None if call.id.is_some() && self.ids.len() >= MAX_IDS && is_full() => Known::Full,
+            None if call.id.is_some() && self.ids.has_pending(most_ids, now) => Known::Full,
             None => Known::New,
         }
     }
 
-    /// Remembers a call that was [new](Known::New).
-    pub(crate) fn add(&mut self, call: &Envelope, answer: &str, now: i64) {
+    /// Remembers a call that was [new](Known::New). An id that a caller has chosen stays for `id_time` at least.
+    pub(crate) fn add(&mut self, call: &Envelope, answer: &str, now: i64, id_time: Duration) {
         let CallNumber { sender, number, floor } = call.number;
         let known = self.senders.iter().rposition(|known| known.sender == sender).map(|at| self.senders.remove(at));
         let mut known = known.unwrap_or(OfSender { sender, floor, ..OfSender::default() });
@@ -184,15 +188,9 @@ impl Ledger {
         if let Some(id) = &call.id {
             let id = id.clone();
             let method = call.method.clone();
-            let deadline = now.saturating_add_unsigned(call.left);
-            self.ids.push_back(OfId {
-                id,
-                method,
-                at: now,
-                deadline,
-                answer: Some(answer.into()),
-                kept: Kept::default(),
-            });
+            let kept = if call.has_lasting_id() { u64::try_from(id_time.as_millis()).unwrap_or(u64::MAX) } else { 0 };
+            let deadline = now.saturating_add_unsigned(call.left.max(kept));
+            self.ids.push(OfId { id, method, at: now, deadline, answer: Some(answer.into()), place: None });
         }
     }
 
@@ -203,29 +201,13 @@ impl Ledger {
             self.horizon = self.horizon.max(known.answers.back().map_or(known.floor, |(last, _)| *last));
             self.stale.extend(known.kept.place);
         }
-        self.trim_ids(now);
+        self.ids.trim(now, &mut self.stale);
         let mut of_senders = 0;
-        let mut of_ids = 0;
         for known in self.senders.iter_mut().rev() {
             for (_, answer) in known.answers.iter_mut().rev() {
                 known.kept.is_changed |= make_room(answer, &mut of_senders);
             }
         }
-        for known in self.ids.iter_mut().rev() {
-            known.kept.is_changed |= make_room(&mut known.answer, &mut of_ids);
-        }
-    }
-
-    fn trim_ids(&mut self, now: i64) {
-        let mut later = self.ids.len();
-        self.ids.retain(|known| {
-            later -= 1;
-            let stays = known.deadline > now || later < LASTING_IDS && known.at + ID_TIME >= now;
-            if !stays {
-                self.stale.extend(known.kept.place);
-            }
-            stays
-        });
     }
 
     /// Moves the ids and the quiet senders out of the row. Returns what has to be committed together with it.
@@ -243,20 +225,16 @@ impl Ledger {
             next = next.saturating_add(1);
             kept.place
         };
-        // These types have no maps, so they can be written. A sender is read from an array as from an object.
-        let change = |place, stored: Stored<_, &OfId>| EntryChange { place, text: serde_json::to_string(&stored).ok() };
         let mut changes = Vec::new();
         for known in &mut self.senders {
             let leaves_row = quiet > QUIET_BYTES && is_quiet(known);
             quiet -= if leaves_row { known.bytes() } else { 0 };
             if let Some(place) = place(&mut known.kept, leaves_row) {
-                changes.push(change(place, Stored::Sender((known.sender, known.floor, known.at, &known.answers))));
+                // a sender is read from an array as from an object
+                changes.push(Stored::<_, ()>::Sender((known.sender, known.floor, known.at, &known.answers)).at(place));
             }
         }
-        for known in &mut self.ids {
-            let leaves_row = true;
-            changes.extend(place(&mut known.kept, leaves_row).map(|place| change(place, Stored::Id(known))));
-        }
+        self.ids.save(&mut next, |place, known| changes.push(Stored::<(), _>::Id(known).at(place)));
         let removed = self.stale.drain(..self.stale.len().min(changes.len() + 1));
         changes.extend(removed.map(|place| EntryChange { place, text: None }));
         let is_placed = self.senders.iter().any(|known| known.kept.place.is_some());
@@ -267,8 +245,7 @@ impl Ledger {
     /// Returns the horizon, the senders and the ids that are in the row, and the first place of its entries.
     pub(crate) fn in_row(&self) -> (u64, Vec<&OfSender>, Vec<&OfId>, Option<i64>) {
         let senders = self.senders.iter().filter(|known| known.kept.place.is_none()).collect();
-        let ids = self.ids.iter().filter(|known| known.kept.place.is_none()).collect();
-        (self.horizon, senders, ids, self.places.map(|[first, _]| first))
+        (self.horizon, senders, self.ids.in_row(), self.places.map(|[first, _]| first))
     }
 }
 
@@ -281,6 +258,9 @@ fn make_room(answer: &mut Option<String>, bytes: &mut usize) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ids::ID_TIME;
+
+    const KEPT: Duration = Duration::from_mins(10);
 
     fn call(sender: u64, number: u64, floor: u64) -> Envelope {
         Envelope { number: CallNumber { sender, number, floor }, left: 5_000, ..Envelope::default() }
@@ -293,11 +273,11 @@ mod tests {
     #[test]
     fn a_call_is_answered_above_its_floor_and_never_runs_below_it() {
         let mut ledger = Ledger::default();
-        ledger.add(&call(1, 12, 10), "b", 0);
-        ledger.add(&call(1, 10, 10), "a", 0);
+        ledger.add(&call(1, 12, 10), "b", 0, KEPT);
+        ledger.add(&call(1, 10, 10), "a", 0, KEPT);
         let found = [10, 11, 12].map(|number| ledger.find(&call(1, number, 10), 0));
         assert_eq!(found, [Known::Answered(Some("a")), Known::New, Known::Answered(Some("b"))]);
-        ledger.add(&call(1, 13, 12), "c", 0);
+        ledger.add(&call(1, 13, 12), "c", 0, KEPT);
         assert_eq!(
             [10, 11].map(|number| ledger.find(&call(1, number, 10), 0)),
             [Known::Forgotten(11), Known::Forgotten(11)]
@@ -308,26 +288,50 @@ mod tests {
     #[test]
     fn a_call_of_a_forgotten_sender_does_not_run_again_even_after_a_later_one() {
         let mut ledger = Ledger::default();
-        ledger.add(&call(1, 10, 10), "a", 0);
+        ledger.add(&call(1, 10, 10), "a", 0, KEPT);
         ledger.trim(SENDER_TIME + 1);
-        ledger.add(&call(1, 20, 10), "b", SENDER_TIME + 1);
+        ledger.add(&call(1, 20, 10), "b", SENDER_TIME + 1, KEPT);
         assert_eq!(ledger.find(&call(1, 10, 10), SENDER_TIME + 1), Known::Forgotten(10));
     }
 
+    fn is_known(ledger: &Ledger, id: usize) -> bool {
+        matches!(ledger.find(&with_id(u64::MAX, id), 0), Known::Answered(_))
+    }
+
     #[test]
-    fn ids_stay_until_their_deadlines_and_the_last_ones_for_a_day() {
+    fn a_chosen_id_stays_for_its_time_however_many_follow_and_the_last_ones_for_a_day() {
+        const CALLS: usize = 3 * MAX_IDS_IN_ROW;
         let mut ledger = Ledger::default();
-        for id in 1..=MAX_IDS {
-            ledger.add(&with_id(id as u64, id), "a", 0);
+        let mut entries = Vec::new();
+        for id in 1..=CALLS {
+            assert_eq!(ledger.find(&with_id(id as u64, id), 0), Known::New);
+            ledger.add(&with_id(id as u64, id), "a", 0, KEPT);
+            ledger.trim(0);
+            let changes = ledger.move_to_entries(0);
+            assert_eq!(changes.len(), 1);
+            entries.extend(changes.into_iter().map(|change| Entry { place: change.place, text: change.text.unwrap() }));
         }
-        let is_known = |ledger: &Ledger, id| ledger.find(&with_id(u64::MAX, id), 0) == Known::Answered(Some("a"));
-        ledger.trim(4_999);
+        let mut loaded = Ledger::new(0, Vec::new(), Vec::new(), ledger.in_row().3);
+        let end = KEPT.as_millis() as i64;
+        loaded.add_entries(entries, end - 1).unwrap();
+        assert!(is_known(&loaded, 1));
+        loaded.trim(end);
+        assert!(!is_known(&loaded, CALLS - 1_024) && is_known(&loaded, CALLS - 1_023));
+        assert_eq!(loaded.stale.len(), CALLS - 1_024);
+        loaded.trim(ID_TIME + 1);
+        assert!(loaded.ids.is_empty() && loaded.ids.bytes() == 0);
+    }
+
+    #[test]
+    fn a_row_refuses_a_further_id_rather_than_forget_one_early() {
+        let mut ledger = Ledger::default();
+        for id in 1..=MAX_IDS_IN_ROW {
+            ledger.add(&with_id(id as u64, id), "a", 0, KEPT);
+        }
+        let end = KEPT.as_millis() as i64;
+        ledger.trim(end - 1);
         assert!(is_known(&ledger, 1));
-        assert_eq!(ledger.find(&with_id(u64::MAX, 0), 4_999), Known::Full);
-        ledger.trim(ID_TIME);
-        assert!(!is_known(&ledger, MAX_IDS - LASTING_IDS) && is_known(&ledger, MAX_IDS - LASTING_IDS + 1));
-        ledger.trim(ID_TIME + 1);
-        assert!(!is_known(&ledger, MAX_IDS));
+        assert_eq!([end - 1, end].map(|now| ledger.find(&with_id(u64::MAX, 0), now)), [Known::Full, Known::New]);
     }
 
     #[test]
@@ -335,7 +339,7 @@ mod tests {
         let mut ledger = Ledger::default();
         let large = "x".repeat(MAX_BYTES);
         for number in 1..=2 {
-            ledger.add(&call(1, number, 1), &large, 0);
+            ledger.add(&call(1, number, 1), &large, 0, KEPT);
         }
         ledger.trim(0);
         let found = [1, 2].map(|number| ledger.find(&call(1, number, 1), 0));

@@ -53,9 +53,9 @@
 //! | `wire.rs`, `query.rs`, `trace.rs`, `answer.rs` | what callers and hosts say to each other |
 //! | `hosts.rs`, `sender.rs`, `turns.rs` | the side of the caller |
 //! | `watch/` | watches, and why none goes back |
-//! | `ledger.rs`, `record.rs` | what a row holds, and which calls it recognizes |
+//! | `ledger.rs`, `ids.rs`, `record.rs` | what a row holds, and which calls it recognizes |
 //! | `outbox.rs`, `watermarks.rs`, `quota.rs` | one-way messages, why each runs once, and how many may wait |
-//! | `effects.rs`, `resources.rs`, `sorted.rs`, `finite.rs`, `method.rs`, `host/` | the side of the host |
+//! | `effects.rs`, `resources.rs`, `sorted.rs`, `finite.rs`, `unknown_fields.rs`, `method.rs`, `host/` | the side of the host |
 //! | `plain.rs` | calls in plain JSON |
 //! | [`store`] | the stores, and what one has to do |
 //!
@@ -74,6 +74,7 @@ mod form;
 mod host;
 mod hosting;
 mod hosts;
+mod ids;
 mod ledger;
 mod method;
 mod migration;
@@ -88,6 +89,7 @@ mod sorted;
 pub mod store;
 mod trace;
 mod turns;
+mod unknown_fields;
 mod watch;
 mod watermarks;
 mod wire;

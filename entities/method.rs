@@ -13,6 +13,7 @@ use crate::{
     finite::NonFinite,
     migration::{MigrationError, OldState},
     record::State,
+    unknown_fields::{self, Kept, Texts},
     wire::{brief, check_size, unreadable},
 };
 
@@ -23,6 +24,8 @@ pub(crate) struct Handled {
     pub state: Option<String>,
     /// The state that the handler has got, if that was migrated and the handler has not changed it.
     pub migrated: Option<String>,
+    /// A field of the stored state that this host does not know, and that the new state would lose.
+    pub endangered: Option<String>,
 }
 
 pub(crate) type Handling = LocalBoxFuture<'static, Result<Handled, CallError>>;
@@ -54,6 +57,7 @@ fn run<E: Entity, R: Serialize + DeserializeOwned>(
     Box::pin(async move {
         let is_migrated = state.as_ref().is_some_and(|state| state.version < E::STATE_VERSION);
         let entity = effects.sender.node.reading(|| state.as_ref().map(read::<E>).transpose());
+        let stored = state.filter(|_| !is_migrated);
         let mut entity = entity.map_err(|why| unreadable(E::KIND, &effects.call.key, &why))?.unwrap_or_default();
         // The stored text can differ from this, for example by fields of a later version. A read must leave it alone.
         let before = write_state(&entity)?;
@@ -62,7 +66,16 @@ fn run<E: Entity, R: Serialize + DeserializeOwned>(
         check_size("the answer", &answer)?;
         let answer = answer::of_json::<R>(answer);
         let after = if is_refusal(&answer) { None } else { Some(write_state(&entity)?) };
-        let state = after.filter(|after| *after != before);
+        let mut state = after.filter(|after| *after != before);
+        let mut endangered = None;
+        if let (Some(stored), Some((after, _))) = (&stored, &mut state) {
+            let texts = Texts { stored: &stored.json, before: &before.0, after };
+            match unknown_fields::keep::<E>(&texts) {
+                Kept::AsWritten => {}
+                Kept::Merged(merged) => *after = merged,
+                Kept::Refused(field) => endangered = Some(field),
+            }
+        }
         let migrated = (is_migrated && state.is_none()).then_some(before);
         if let Some((state, floats)) = state.as_ref().or(migrated.as_ref()) {
             check_size("the new state", state)?;
@@ -73,7 +86,7 @@ fn run<E: Entity, R: Serialize + DeserializeOwned>(
             floats.check().and_then(|()| serde_json::from_str::<E>(state)).map_err(fault)?;
         }
         let [state, migrated] = [state, migrated].map(|state| state.map(|(json, _)| json));
-        Ok(Handled { answer, state, migrated })
+        Ok(Handled { answer, state, migrated, endangered })
     })
 }
 

@@ -6,7 +6,8 @@ use serde::{
 };
 
 use crate::{
-    ledger::{Ledger, OfId, OfSender},
+    ids::OfId,
+    ledger::{Ledger, OfSender},
     outbox::Outbox,
     store::{EntryChange, Row},
     watermarks::Watermarks,

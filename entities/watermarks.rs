@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::{ledger::ID_TIME, wire::Number};
+use crate::{ids::ID_TIME, wire::Number};
 
 /// The most senders with watermarks.
 const MAX_SENDERS: usize = 8_192;

@@ -63,6 +63,9 @@ pub(crate) struct Envelope {
     /// The id by which the caller can repeat the call later.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
+    /// Whether a handler has made that id for a call that no caller can repeat later.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_brief_id: bool,
     /// Whether another attempt may have run, or may still run.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_repeat: bool,
@@ -218,6 +221,11 @@ impl Envelope {
 
     pub(crate) fn is_query(&self) -> bool {
         matches!(&*self.method, KEYS | INSPECT | OBSERVE | RENEW)
+    }
+
+    /// Returns whether its id is one that a caller has chosen, or follows from such a one.
+    pub(crate) fn has_lasting_id(&self) -> bool {
+        self.id.is_some() && !self.has_brief_id && self.post.is_none()
     }
 
     /// Returns how much its handler may add to the outbox. A one-way message is accepted work without saying so.

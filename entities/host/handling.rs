@@ -3,7 +3,7 @@
 //! ```text
 //! the record knows the call -> its first answer
 //! the state is of a later version -> another host
-//! otherwise: run the handler -> check the limits -> apply its changes, and remember the call
+//! otherwise: run the handler -> another host if it would erase a field -> check the limits -> apply its changes, and remember the call
 //! ```
 
 use std::{cell::RefCell, collections::BTreeSet, rc::Rc};
@@ -21,6 +21,7 @@ use crate::{
     answer::is_refusal,
     effects::{AlarmChange, Wanted},
     ledger::Known,
+    method::Handled,
     outbox::{Letter, contents},
     quota::Growth,
     record::State,
@@ -86,7 +87,7 @@ impl Activation {
         if was_there {
             log::warn!("an operator drops the message {id} of the {} {:?}", self.host.setup.sender.kind, self.key);
         }
-        self.record.ledger.add(call, &was_there.to_string(), now);
+        self.record.ledger.add(call, &was_there.to_string(), now, self.host.setup.id_time);
         self.is_changed = true;
         self.should_deliver = true;
         Ok(Reply::Answer(was_there.to_string()))
@@ -148,9 +149,10 @@ impl Activation {
                 "the id is that of an earlier call of {}",
                 method.trim_start_matches('@')
             ))),
-            Known::Full => {
-                failed(ErrorKind::Busy, "the entity has too many calls with ids that are within their deadlines")
-            }
+            Known::Full => failed(
+                ErrorKind::Busy,
+                "the entity has too many ids that it must not forget yet; see `Entities::keep_ids_for`",
+            ),
         })
     }
 
@@ -187,6 +189,15 @@ impl Activation {
         if wanted.is_cut_off {
             return Reply::cut_off("the host is stopping");
         }
+        if let Ok(Handled { endangered: Some(field), .. }) = &handled {
+            let why = format!(
+                "the stored {} {:?} has the field {field:?}, which this host does not know and the handler would erase; \
+                 if that is meant, raise STATE_VERSION",
+                self.host.setup.sender.kind, self.key
+            );
+            self.host.setup.status.note("entities", why.clone());
+            return Reply::away(why, call.may_have_run);
+        }
         let has_changed = handled.as_ref().is_ok_and(|handled| changes(handled, &wanted));
         let handled = if has_changed { self.admit(&call.envelope, &mut wanted).and(handled) } else { handled };
         let host = &self.host;
@@ -218,7 +229,7 @@ impl Activation {
                 log::warn!("the message {method} from {from:?} to the {kind} {:?} was refused: {answer}", self.key);
             }
         } else if has_changed || !call.envelope.is_cached && (call.envelope.is_repeat || call.envelope.id.is_some()) {
-            record.ledger.add(&call.envelope, &handled.answer, now);
+            record.ledger.add(&call.envelope, &handled.answer, now, host.setup.id_time);
             self.is_changed = true;
         }
         if let Some(json) = handled.state.or(handled.migrated)

@@ -39,6 +39,8 @@ pub(crate) struct Setup {
     pub resources: Arc<Resources>,
     pub quota: Quota,
     pub idle: Duration,
+    /// How long an id that a caller has chosen is kept at least.
+    pub id_time: Duration,
     pub wakes_per_second: usize,
     pub status: Arc<Status>,
     /// `None` once the host has ended.

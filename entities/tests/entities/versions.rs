@@ -209,3 +209,65 @@ fn a_watch_shows_the_error_of_a_host_and_has_an_answer_once_that_is_replaced() {
         assert_eq!(tokio::time::timeout(Duration::from_secs(3), rates.next()).await, Ok(Some(Ok(7))));
     });
 }
+
+/// A wallet, after a deploy has added fields to it and to its cards.
+const LATER_WALLET: &str = r#"{"amount":1,"cards":[{"number":7,"limit":50}],"owner":"ada"}"#;
+
+#[derive(Default, Serialize, Deserialize)]
+struct Wallet {
+    amount: u64,
+    cards: Vec<Card>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Card {
+    number: u64,
+}
+
+impl Entity for Wallet {
+    const KIND: &str = "wallet";
+}
+
+impl Handle<Pay> for Wallet {
+    async fn handle(&mut self, Pay(euros): Pay, _: &mut Context<Self>) -> u64 {
+        self.amount += euros;
+        if euros == 0 {
+            self.cards.push(Card { number: 8 });
+        }
+        self.amount
+    }
+}
+
+#[test]
+fn an_old_host_keeps_the_fields_that_a_new_one_has_committed_or_refuses_the_call() {
+    on_four_nodes(async |net| {
+        let database = net.state::<Database>().0.clone();
+        let later =
+            Arc::new(Row { token: 1, state: Some(LATER_WALLET.to_owned()), calls: "{}".to_owned(), ..Row::default() });
+        database.commit("wallet", &[Change { key: "ada".into(), expected: None, row: later }]).await.unwrap();
+        let group = net.node(0).group(GROUP);
+        Entities::<Wallet>::new(Store::new(database.clone())).takes::<Pay>().host(&group).await.unwrap();
+        let wallet = group.entity::<Wallet>("ada");
+        assert_eq!(wallet.send(Pay(2)).await, Ok(3));
+        let why = wallet.send(Pay(0)).await.unwrap_err();
+        assert!(why.message.contains(r#"the field "limit""#) && why.performed() == Performed::No, "{why}");
+        let stored = database.load("wallet", &["ada".into()]).await.unwrap().remove(0).unwrap().state;
+        assert_eq!(stored, Some(LATER_WALLET.replace(r#""amount":1"#, r#""amount":3"#)));
+    });
+}
+
+#[test]
+fn a_late_retry_on_a_busy_key_runs_once_also_on_another_host() {
+    const CALLS: u64 = 1_500;
+    on_four_nodes(async |net| {
+        host::<0>(&net, 0).await;
+        for id in 0..CALLS {
+            purse(&net, "ada").send_with_id(&id.to_string(), Pay(1)).await.unwrap();
+        }
+        host::<0>(&net, 1).await;
+        net.stop(0);
+        sleep(Duration::from_secs(30)).await;
+        assert_eq!(purse(&net, "ada").send_with_id("0", Pay(1)).await, Ok(100));
+        assert_eq!(purse(&net, "ada").send(Pay(0)).await, Ok(CALLS * 100));
+    });
+}
