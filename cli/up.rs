@@ -102,7 +102,7 @@ pub(super) struct UpArgs {
     /// Print JSON: one object in each line
     #[arg(long)]
     json: bool,
-    /// Let the dashboards of the nodes send messages, and not only show what the nodes do
+    /// Let the dashboards send messages although other users can reach the nodes; otherwise they can in any case
     #[arg(long)]
     control: bool,
     #[command(flatten)]
@@ -139,7 +139,8 @@ pub(super) async fn run(mut args: UpArgs, outputs: &Outputs) -> Ended {
     args.access.secret.apply(&mut config.secrets);
     config.tls = args.access.tls.files();
     config.all_users = args.access.all_users;
-    config.dashboard = if args.control { DashboardMode::Control } else { DashboardMode::Read };
+    let is_private = !config.all_users && chinwag::tools::tells_users_apart();
+    config.dashboard = if args.control || is_private { DashboardMode::Control } else { DashboardMode::Read };
     // experiments are what these nodes are for
     config.chaos = true;
     config.settings.membership = membership::Settings::off();

@@ -289,7 +289,10 @@ pub mod tools {
     pub use crate::{files::raise_file_limit, signals::shutdown_signal, text::read_text};
     #[doc(hidden)]
     pub use crate::{
-        http::is_stranger_admitted, launcher::RunningChildren, private::check_secret_file, seeds::read_seed_file,
+        http::{is_stranger_admitted, users::tells_users_apart},
+        launcher::RunningChildren,
+        private::check_secret_file,
+        seeds::read_seed_file,
     };
 
     /// Returns a page for browsers that shows a recorded run of the simulator. The recording is JSON, compressed with gzip and written in

@@ -17,6 +17,9 @@ const SHAPES = {
 SHAPES.expelled = SHAPES.failed;
 SHAPES.pending = SHAPES.unreachable;
 
+// The least height of a label on the screen, in pixels.
+const LABEL = 11;
+
 const rounded = (number) => Math.round(number * 10) / 10;
 
 export class Ring {
@@ -29,13 +32,30 @@ export class Ring {
     this.dots = s("g", { class: "dots" });
     this.origin = s("g", { class: "origin", transform: `translate(${CENTRE} ${CENTRE})` });
     this.zones = s("g", { class: "zones" });
-    svg.replaceChildren(this.guide, this.zones, this.lines, this.origin, this.dots);
+    const head = { id: "arrow", viewBox: "0 0 9 8", refX: 16, refY: 4, markerWidth: 9, markerHeight: 8, markerUnits: "userSpaceOnUse", orient: "auto" };
+    svg.replaceChildren(s("marker", head, s("path", { d: "M0 0L9 4L0 8Z" })), this.guide, this.zones, this.lines, this.origin, this.dots);
     svg.addEventListener("click", (event) => {
       const node = event.target.closest("[data-sid]");
       if (node) pick(node.dataset.sid);
     });
     this.told = [];
     this.drawn = [];
+    this.scale = 1;
+    new ResizeObserver(([{ contentRect: { width, height } }]) => {
+      this.scale = Math.min(width, height) / SIZE || 1;
+      this.fitLabels();
+    }).observe(svg);
+  }
+
+  // Keeps the labels legible in a small ring, and leaves out those that would overlap.
+  fitLabels() {
+    this.svg.style.setProperty("--label", `${Math.max(12, LABEL / this.scale)}px`);
+    const dots = [...this.dots.children];
+    const every = Math.ceil((LABEL * dots.length) / (2 * Math.PI * 262 * this.scale));
+    dots.forEach((dot, index) => {
+      const isHidden = index % every > 0 || (index > 0 && dots.length - index < every);
+      if (isHidden !== Boolean(dot.isUnlabelled)) dot.children[2].classList.toggle("crowded", (dot.isUnlabelled = isHidden));
+    });
   }
 
   // Draws the members: {sid, zone, state, title, here}. Those of a zone follow each other, and get a band.
@@ -51,6 +71,7 @@ export class Ring {
     const zones = members.some(({ zone }) => zone) ? [...new Set(members.map(({ zone }) => zone))] : [];
     const gap = Math.max(1, count / 50);
     const point = (angle, radius) => ({ angle, x: CENTRE + radius * Math.cos(angle), y: CENTRE + radius * Math.sin(angle) });
+    this.places.clear();
     members.forEach((member, index) => {
       const place = index + gap * Math.max(0, zones.indexOf(member.zone));
       this.places.set(member.sid, point((2 * Math.PI * place) / (count + gap * zones.length) - Math.PI / 2, radius));
@@ -84,10 +105,19 @@ export class Ring {
       text(label, sid);
       text(hint, title);
     });
+    const layout = members.map(({ sid, zone }) => `${sid} ${zone}`).join();
+    if (layout === this.layout) return;
+    this.layout = layout;
+    this.fitLabels();
+    // the lines follow the nodes to their new places
+    const { time } = this;
+    if (this.whole?.length) this.message(this.whole);
+    this.at(time);
   }
 
   // Takes how a message travelled: {sid, from, start, end}, with times in milliseconds since it was sent.
   message(told) {
+    this.whole = told;
     this.told = told.filter(({ sid }) => this.places.has(sid));
     this.drawn = [];
     // An origin that is no member stands in the middle.
@@ -110,7 +140,8 @@ export class Ring {
   }
 
   // Shows the message as it was at a time. Touches only what has changed since the last time that was shown.
-  at(time) {
+  at(time = Infinity) {
+    this.time = time;
     this.told.forEach(({ sid, start, end }, index) => {
       const part = time >= end ? 1 : time <= start ? 0 : Math.round((100 * (time - start)) / (end - start)) / 100;
       if (this.drawn[index] === part) return;

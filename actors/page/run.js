@@ -161,7 +161,7 @@ class Diagram {
     const space = canvas.parentElement.clientWidth;
     [this.margin, this.top] = [30, 20];
     this.width = space - this.margin - 8;
-    const room = innerHeight - canvas.getBoundingClientRect().top - scrollY - 90;
+    const room = innerHeight - canvas.getBoundingClientRect().top - scrollY - 115;
     this.row = Math.max(6, Math.max(240, room) / nodes);
     const height = this.top + nodes * this.row + 4;
     const scale = devicePixelRatio || 1;
@@ -171,10 +171,10 @@ class Diagram {
     const style = getComputedStyle(canvas);
     const colour = (name) => style.getPropertyValue(name);
     pen.scale(scale, scale);
-    pen.font = `10px ${style.fontFamily}`;
+    pen.font = `11px ${style.fontFamily}`;
     pen.textBaseline = "middle";
     this.grid(pen, colour, height);
-    const every = Math.ceil(11 / this.row);
+    const every = Math.ceil(12 / this.row);
     for (let node = 0; node < nodes; node++) {
       pen.fillStyle = colour("--line");
       pen.fillRect(this.margin, this.y(node), this.width, 1);
@@ -246,7 +246,7 @@ class Diagram {
     }
     if (this.row < 56) return;
     pen.save();
-    pen.font = pen.font.replace("10px", "12px");
+    pen.font = pen.font.replace("11px", "12px");
     pen.textAlign = "left";
     pen.strokeStyle = colour("--ground");
     pen.lineWidth = 3;
@@ -366,14 +366,47 @@ class Page {
     this.at(last);
     if (failedAt !== undefined) this.showStory();
     document.addEventListener("keydown", (event) => {
-      if (event.target.closest("input, button, select")) return;
-      const key = { " ": () => this.play(), "+": () => this.diagram.zoom(0.5, this.now), "-": () => this.diagram.zoom(2, this.now) }[event.key];
+      const isOfControl = event.key === " " ? event.target.closest("input, button") : event.key.startsWith("Arrow") && event.target === this.slider;
+      if (isOfControl || event.ctrlKey || event.metaKey || event.altKey) return;
+      const key = {
+        " ": () => this.play(),
+        "+": () => this.diagram.zoom(0.5, this.now),
+        "-": () => this.diagram.zoom(2, this.now),
+        ArrowUp: () => this.pickNode(-1),
+        ArrowDown: () => this.pickNode(1),
+        ",": () => this.pickMessage(-1),
+        ".": () => this.pickMessage(1),
+      }[event.key];
       const steps = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
       if (!key && !steps) return;
       event.preventDefault();
       if (key) key();
       else this.at(this.diagram.timeAt(this.diagram.share(this.now) + steps / 200));
+      this.keepInView();
     });
+  }
+
+  pickNode(direction) {
+    const count = this.nodes.length;
+    this.pick({ node: this.node === undefined ? 0 : (this.node + direction + count) % count });
+  }
+
+  // Chooses the next message that the diagram shows, or with -1 the one before.
+  pickMessage(direction) {
+    const { chosen, methods } = this.diagram;
+    const shown = this.run.messages.filter(({ filter }) => methods.has(filter));
+    const isBeyond = ({ number, sent }) => (chosen?.sent === this.now ? (number - chosen.number) * direction > 0 : (sent - this.now) * direction >= 0);
+    const message = direction > 0 ? shown.find(isBeyond) : shown.findLast(isBeyond);
+    if (!message) return;
+    this.pick({ message });
+    this.at(message.sent);
+  }
+
+  // Moves the diagram along when the time has left it.
+  keepInView() {
+    const { from, to } = this.diagram;
+    const share = this.diagram.share(this.now);
+    if (share < 0 || share > 1) this.diagram.look(from + (share - 0.5) * (to - from), to + (share - 0.5) * (to - from));
   }
 
   // One box for each method, with how many of its messages there were. The page of a failure begins with those of the application.

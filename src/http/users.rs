@@ -13,6 +13,11 @@ use super::socket::find_socket;
 
 const ROOT: u32 = 0;
 
+/// Returns whether the system says whose a socket is, so that a node without a secret can admit only its own user.
+pub fn tells_users_apart() -> bool {
+    Users::of_this_process(std::net::Ipv4Addr::LOCALHOST.into()).is_ok_and(Users::are_limited)
+}
+
 /// The users with whom a process deals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Users {

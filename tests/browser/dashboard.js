@@ -61,6 +61,12 @@ const tests = {
     await until(page, heard, Number(count));
     await page.locator("#when").fill("0");
     await until(page, heard, 1);
+    await page.locator("#play").focus();
+    await page.keyboard.press("ArrowRight");
+    await until(page, () => document.querySelectorAll("#ring .heard").length > 1);
+    await page.keyboard.press("ArrowLeft");
+    await until(page, heard, 1);
+    assert((await page.locator("#legend").innerText()).includes("passed it to"), "the ring has no legend");
 
     process.kill(Number(pid), "SIGKILL");
     await page.waitForSelector(`#ring .failed[data-sid="${sid}"]`);
@@ -76,6 +82,66 @@ const tests = {
     await page.waitForSelector(`#ring .here[data-sid="${other}"]`);
     await page.keyboard.press("0");
     await page.waitForSelector(`#ring .here:not([data-sid="${other}"])`);
+  },
+
+  // a node that is killed while it is shown is not shown as alive, also at its address, and the page says when no node answers
+  async killed(page, url, count, sid, pid, ownPid) {
+    await page.goto(`${url}?node=${sid}`);
+    await page.waitForSelector(`#agreement:text-is("All ${count} nodes agree")`);
+    process.kill(Number(pid), "SIGKILL");
+    for (const load of [() => {}, () => page.goto(`${url}?node=${sid}`)]) {
+      await load();
+      await page.waitForSelector(`#notice:has-text("${sid} does not answer")`);
+      await page.waitForSelector(`#ring .failed[data-sid="${sid}"]`);
+      await page.waitForSelector(`#events td:text-is("${sid}")`);
+      assert(await page.isHidden("#events .empty"), "the page says that nothing has happened");
+    }
+    await picture(page, "killed");
+    isNodeAway = true;
+    process.kill(Number(ownPid), "SIGKILL");
+    await page.waitForSelector('#agreement:text-is("No node answers")');
+    await page.waitForSelector("#ring .here.unreachable");
+  },
+
+  // the lines of a message follow an edit, a removed member stays out when it dies, and Back passes a deleted group
+  async edits(page, url, sid, pid) {
+    const edit = (method, ...args) => fetch(`${url}town/groups/${method}`, { method: "POST", body: JSON.stringify(["town", ...args]) });
+    await page.emulateMedia({ reducedMotion: "reduce" });
+    await page.goto(`${url}?gid=all&first`);
+    await page.waitForSelector('#gid [value="town"]', { state: "attached" });
+    await page.selectOption("#gid", "town");
+    await until(page, drawn, 3);
+    await page.click("#send");
+    await until(page, heard, 3);
+    await edit("rem", sid);
+    await until(page, drawn, 2);
+    const strays = await page.evaluate(() => {
+      const places = [...document.querySelectorAll("#ring .node")].map((node) => node.getAttribute("transform").slice("translate(".length, -1));
+      const lines = [...document.querySelectorAll("#ring .lines [d]")];
+      const hasArrow = (line) => getComputedStyle(line).markerEnd.includes("arrow");
+      return lines.filter((line) => !hasArrow(line) || !places.some((place) => line.getAttribute("d").endsWith(place))).map((line) => line.outerHTML);
+    });
+    assert(!strays.length, `lines end in empty space, or without an arrow: ${strays}`);
+    await picture(page, "edits");
+    process.kill(Number(pid), "SIGKILL");
+    await page.waitForSelector(`#events tr:has-text("failed${sid}")`);
+    for (const _ of [1, 2]) await page.waitForResponse("**/local/groups/get");
+    assert(await page.evaluate(drawn, 2), "a removed member is back in its group");
+    await edit("del");
+    await page.waitForSelector('#group-name:text-is("of all nodes")');
+    await page.goBack();
+    assert(page.url().endsWith("&first"), `Back leads to ${page.url()}`);
+  },
+
+  // the counts of a restarted node begin anew
+  async restarts(page, url) {
+    await page.goto(url);
+    const errors = await page.evaluate(async () => {
+      const meters = new (await import("./dashboard/meters.js")).Meters(document.querySelector("#entities"));
+      const take = (count) => meters.take({ bounds: [1], methods: [{ service: "a", method: "b", calls: count, errors: count, classes: [count, 0] }] });
+      return [20, 21, 1].map((count) => take(count).errors).at(-1);
+    });
+    assert(errors === 0, `${errors} errors per second`);
   },
 
   // a message is replayed even if the page finds it before it has the answer to its own call, and so follows it twice
@@ -255,7 +321,13 @@ const tests = {
     await page.goto(url);
     await page.fill("#secret", "not-the-secret-of-this-cluster");
     await page.keyboard.press("Enter");
-    await until(page, () => document.querySelector("#refused").textContent);
+    await page.waitForSelector('#refused:has-text("not a secret of this cluster")');
+    isNodeAway = true;
+    await page.route("**/dashboard/session", (route) => route.abort());
+    await page.fill("#secret", secret);
+    await page.keyboard.press("Enter");
+    await page.waitForSelector('#refused:has-text("does not answer")');
+    await page.unrouteAll();
     await page.fill("#secret", secret);
     await page.keyboard.press("Enter");
     await page.waitForSelector("#ring .node");
@@ -329,6 +401,13 @@ const tests = {
     await page.goto(`file://${file}`);
     await until(page, drawn, 100);
     assert((await page.locator("#legend").innerText()).includes("lost"), "the page has no legend");
+    await page.keyboard.press("ArrowDown");
+    await page.waitForSelector('#title:has-text("Node 0 ")');
+    await page.keyboard.press(",");
+    await page.waitForSelector('#facts td:text-is("From")');
+    const heights = await page.evaluate(() => [...document.querySelectorAll("#ring .node text:not(.crowded)")].map((label) => label.getScreenCTM()).map(({ a, b }) => Math.hypot(a, b)));
+    const size = await page.evaluate(() => parseFloat(getComputedStyle(document.querySelector("#ring .node text")).fontSize));
+    assert(heights.length >= 20 && heights.every((scale) => scale * size > 10), `${heights.length} labels of ${heights[0] * size} pixels`);
     const box = await page.locator("#diagram").boundingBox();
     await page.mouse.click(box.x + 10, box.y + 100);
     await until(page, () => document.querySelector("#title").textContent.startsWith("Node "));

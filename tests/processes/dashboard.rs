@@ -174,6 +174,32 @@ fn a_browser_shows_all_nodes_a_message_on_its_way_and_a_failure() {
     look(&browser, "cluster", &[&format!("http://{seed}/"), "6", &sid, &pid]);
 }
 
+/// Starts three members of `town`, and returns the address of the first one's page.
+fn town() -> (String, [Process; 3]) {
+    let first = Process::start(&["--port", "0", "--group", "town", "--control"]);
+    let seed = first.node.to_string();
+    let [second, third] = [(); 2].map(|()| Process::start(&["--port", "0", "--group", "town", "--join", &seed]));
+    (format!("http://{seed}/"), [first, second, third])
+}
+
+#[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+fn a_page_does_not_show_a_killed_node_as_alive_nor_counts_from_before_a_restart() {
+    let Some(browser) = browser() else { return };
+    let (url, [first, second, _third]) = town();
+    look(&browser, "restarts", &[&url]);
+    let [pid, own_pid] = [&second, &first].map(|process| process.child.id().to_string());
+    look(&browser, "killed", &[&url, "3", second.node.sid().as_str(), &pid, &own_pid]);
+}
+
+#[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+fn a_page_follows_the_edits_of_its_group() {
+    let Some(browser) = browser() else { return };
+    let (url, [_first, second, _third]) = town();
+    look(&browser, "edits", &[&url, second.node.sid().as_str(), &second.child.id().to_string()]);
+}
+
 #[test]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_page_replays_a_message_that_it_finds_while_it_is_sending_it() {
@@ -199,7 +225,10 @@ fn the_rumor_of_up_is_one_tree() {
     let (shown, _up) = (process::StreamReader::start(child.stdout.take().unwrap()), process::OwnedChild::from(child));
     shown.shows("rumor_ms");
     let first: serde_json::Value = serde_json::from_str(shown.text().lines().next().unwrap()).unwrap();
-    look(&browser, "tree", &[&format!("http://{}/", first["address"].as_str().unwrap()), "8"]);
+    let address = first["address"].as_str().unwrap();
+    look(&browser, "tree", &[&format!("http://{address}/"), "8"]);
+    let may_send = get(address.parse().unwrap(), "/dashboard/session").contains(r#""control":true"#);
+    assert_eq!(may_send, chinwag::tools::tells_users_apart());
 }
 
 #[derive(Message, Serialize, Deserialize)]

@@ -148,6 +148,10 @@ fn sign_in(request: Head<'_>, prefix: &str, gate: &Gate, dashboard: &Dashboard) 
         Err(Unauthorized { challenge: Some(challenge), .. }) => {
             response.json(json!({ "challenge": challenge.to_text() }))
         }
+        // the gate words this for a node that has missed a change of keys
+        Err(Unauthorized { error, .. }) if error.kind == ErrorKind::Unauthorized => {
+            response.json(json!({ "error": "This is not a secret of this cluster." }))
+        }
         Err(Unauthorized { error, .. }) => response.json(json!({ "error": error.message })),
     }
 }

@@ -13,6 +13,8 @@ const MOST_EVENTS = 200;
 // After how many milliseconds without an answer the page says that it is behind. A guess.
 const LATE = 3000;
 
+const AWAY = ["Unreachable", "Interrupted", "NotFound", "UnknownGroup"];
+
 // `node` and `gid` are what the page shows, `own` is the node that serves it, and `first` is the group that the page opens on.
 const state = { own: "", node: "", gid: "all", first: "all", members: {}, groups: {}, zones: {} };
 const ring = new Ring($("#ring"), (sid) => choose({ node: sid }));
@@ -24,8 +26,8 @@ const events = [];
 
 const status = (key, ...more) => call(state.node, "local", "status", "get", key, ...more);
 
-// Shows another node or another group.
-function choose({ node = state.node, gid = state.gid }, remember = true) {
+// Shows another node or another group. With "replaceState", Back does not return to what was shown.
+function choose({ node = state.node, gid = state.gid }, remember = "pushState") {
   const moved = node !== state.node;
   Object.assign(state, { node, gid });
   if (moved) {
@@ -36,9 +38,10 @@ function choose({ node = state.node, gid = state.gid }, remember = true) {
   }
   rumor.mid = undefined;
   rumor.clear();
+  text($("#notice"), "");
   if (remember) {
     const query = new URLSearchParams({ ...(node !== state.own && { node }), ...((gid !== "all" || gid !== state.first) && { gid }) }).toString();
-    history.pushState(null, "", query ? `?${query}` : location.pathname);
+    history[remember](null, "", query ? `?${query}` : location.pathname);
   }
   for (const task of tasks) task.now();
 }
@@ -52,34 +55,62 @@ function restore() {
 
 async function members() {
   const { node, gid } = state;
-  const [known, group] = await Promise.all([
-    call(node, "local", "membership", "list"),
-    gid === "all" ? undefined : call(node, "local", "groups", "get", gid),
-  ]);
+  const isChosen = () => node === state.node && gid === state.gid;
+  let group;
+  let known;
+  try {
+    // The group comes first, so that the list shows why a member has gone from it.
+    group = gid === "all" ? undefined : await call(node, "local", "groups", "get", gid).catch((error) => (error.name === "UnknownGroup" ? {} : Promise.reject(error)));
+    known = await call(node, "local", "membership", "list");
+  } catch (error) {
+    if (!(error instanceof SignedOut) && isChosen()) await showSilence(node, gid);
+    if (isChosen()) throw error;
+    return;
+  }
   await frame();
-  if (node !== state.node || gid !== state.gid) return;
+  if (!isChosen()) return;
+  if (!Object.keys(state.members).length) noteEarlierChanges(known);
   // the server says it of its own node, and for any other node the page finds out
   if (node !== state.own || !worker) noteChanges(state.members, known);
+  // a verdict removes a member from its groups, and the page still shows it; one that an edit has removed runs on
+  const isGone = (sid) => !["alive", "suspect"].includes(known[sid]?.status);
+  const sids = [...Object.keys(group ?? known), ...[...(state.groups[gid] ?? [])].filter(isGone)];
+  state.groups[gid] = new Set(sids.filter((sid) => known[sid]));
+  await showMembers(known, true);
+}
+
+// Shows that the chosen node does not answer. Once the node that serves the page has lost it, the page shows that one.
+async function showSilence(node, gid) {
+  const known = node === state.own ? undefined : await call(state.own, "local", "membership", "list").catch(() => undefined);
+  if (node !== state.node || gid !== state.gid) return;
+  if (known && !["alive", "suspect"].includes(known[node]?.status)) {
+    choose({ node: state.own }, "replaceState");
+    const why = known[node] ? `${node} does not answer, and counts as ${known[node].status}` : `${state.own} knows no member ${node}`;
+    text($("#notice"), `${why}. This page now shows ${state.own}.`);
+  } else if (state.members[node] && state.groups[gid]) {
+    await showMembers({ ...state.members, [node]: { ...state.members[node], status: "unreachable", since: undefined } }, false);
+  }
+}
+
+async function showMembers(known, answers) {
+  const { node, gid } = state;
   state.members = known;
-  // a verdict removes a member from its groups, and the page still shows it
-  state.groups[gid] = new Set([...Object.keys(group ?? known), ...(state.groups[gid] ?? [])].filter((sid) => known[sid]));
-  const isShown = (sid) => !group || group[sid] || known[sid].status !== "alive";
   // a member that is gone states no zone any more, and keeps its place
   const zoneOf = ([sid, { zone, status }]) => [sid, zone ?? (status === "alive" ? "" : (state.zones[sid] ?? ""))];
   const zones = (state.zones = Object.fromEntries(Object.entries(known).map(zoneOf)));
-  const sids = [...state.groups[gid]].filter(isShown).sort().sort((a, b) => (zones[a] > zones[b]) - (zones[a] < zones[b]));
+  const sids = [...state.groups[gid]].filter((sid) => known[sid]).sort().sort((a, b) => (zones[a] > zones[b]) - (zones[a] < zones[b]));
   const title = (sid) => `${sid} at ${address(known[sid])}${zones[sid] && ` in ${zones[sid]}`}: ${known[sid].status}`;
   ring.members(sids.map((sid) => ({ sid, zone: zones[sid], state: known[sid].status, title: title(sid), here: sid === node })));
   await frame();
   if (node !== state.node || gid !== state.gid) return;
   matrix.nodes(sids);
-  matrix.view(node, Object.fromEntries(sids.map((sid) => [sid, known[sid].status])));
+  matrix.view(node, answers ? Object.fromEntries(sids.map((sid) => [sid, known[sid].status])) : undefined);
   table(sids);
   await frame();
   if (node !== state.node || gid !== state.gid) return;
   nodes(Object.keys(known).sort());
   const alive = sids.filter((sid) => known[sid].status === "alive").length;
-  figures("#alive", alive, sids.length === alive ? "" : ` of ${sids.length}`);
+  figures("#alive", answers ? alive : "?", sids.length === alive ? "" : ` of ${sids.length}`);
   text($("#group-name"), gid === "all" ? "of all nodes" : gid);
 }
 
@@ -116,7 +147,7 @@ function nodes(sids) {
 
 async function groups() {
   const known = Object.entries(await status("groups"));
-  if (!known.some(([gid]) => gid === state.gid)) return choose({ gid: "all" });
+  if (!known.some(([gid]) => gid === state.gid)) return choose({ gid: "all" }, "replaceState");
   state.gids = known.map(([gid]) => gid);
   list($("#gid"), known, ([gid]) => gid, ([gid]) => h("option", { value: gid }), (option, [gid, count]) => {
     text(option, `${gid}  (${count})`);
@@ -316,6 +347,12 @@ function noteChanges(before, after) {
   }
 }
 
+// Lists how the members that are gone went, so that the events explain the list of members.
+function noteEarlierChanges(known) {
+  const gone = Object.entries(known).filter(([sid, { status, since }]) => status !== "alive" && since && !events.some((event) => event.sid === sid));
+  for (const [sid, { status, since }] of gone.sort(([, a], [, b]) => a.since - b.since).slice(-MOST_EVENTS)) note({ event: status, sid, at: since });
+}
+
 function clearEvents() {
   events.length = 0;
   list($("#events tbody"), [], () => "", () => "");
@@ -364,7 +401,8 @@ class Task {
     } catch (error) {
       if (error instanceof SignedOut) return location.reload();
       if (this === tasks[0]) connected(false, error);
-      else if (!(error instanceof TypeError)) console.warn(error.message);
+      // the first task shows that the node is away, and the third that the group is
+      else if (!(error instanceof TypeError) && !AWAY.includes(error.name)) console.warn(error.message);
     } finally {
       clearTimeout(late);
       this.running = false;
@@ -390,6 +428,7 @@ function connected(is, error) {
   if (document.hidden) [is, error] = [false, new Error("this page pauses while it is hidden")];
   text($("#live"), is ? "Live" : `Not connected: ${error instanceof TypeError ? "the node does not answer" : error.message}`);
   $("#live").classList.toggle("lost", !is);
+  $("#page").classList.toggle("stale", !is);
 }
 
 // Keys and buttons
@@ -399,6 +438,8 @@ const keys = {
   g: () => $("#gid").focus(),
   m: () => $("#send").click(),
   " ": () => $("#play").click(),
+  ArrowLeft: () => rumor.step(-1),
+  ArrowRight: () => rumor.step(1),
   0: () => choose({ node: state.own }),
   "?": () => $("#help").showModal(),
 };
@@ -442,7 +483,7 @@ async function start() {
     $("#secret").focus();
     $("#login form").addEventListener("submit", async (event) => {
       event.preventDefault();
-      const refused = await signIn($("#secret").value.trim());
+      const refused = await signIn($("#secret").value.trim()).catch(() => "The node does not answer. Try again once it runs.");
       $("#secret").value = "";
       if (refused) text($("#refused"), refused);
       else location.reload();

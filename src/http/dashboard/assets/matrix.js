@@ -128,6 +128,7 @@ export class Matrix {
       summary = `Disagreement: ${viewer} sees ${seen} as ${name(state)}, most others as ${name(usual)}${others}`;
     } else if (this.views.size >= this.sids.length) {
       summary = answered === this.sids.length ? `All ${answered} nodes agree` : `The ${answered} nodes that answer agree`;
+      if (answered < 2) summary = answered ? (this.sids.length > 1 ? "Only one node answers" : "There is only one node") : "No node answers";
     }
     text($("#agreement"), summary);
     attribute($("#agreement"), "class", odd.length ? "warn" : "");

@@ -36,6 +36,9 @@ export class Meters {
     const now = performance.now();
     const name = ({ service, method, group }) => `${service}.${method} ${group ? "group" : ""}`;
     const counts = new Map(methods.map((method) => [name(method), method]));
+    // counts fall only when the node has restarted
+    const hasFallen = ([name, { calls, errors }]) => !counts.has(name) || counts.get(name).calls < calls || counts.get(name).errors < errors;
+    if ([...(this.samples.at(-1)?.counts ?? [])].some(hasFallen)) this.clear();
     this.samples.push({ now, counts });
     while (this.samples.length > 2 && now - this.samples[1].now > WINDOW) this.samples.shift();
     const [first] = this.samples;

@@ -138,6 +138,15 @@ export class Rumor {
     this.slider.setAttribute("aria-valuetext", $("#spread").textContent);
   }
 
+  // Goes to the next time at which a node has heard the message, or with -1 to the last one before.
+  step(direction) {
+    this.stop();
+    const now = Number(this.slider.value);
+    const places = this.told.map(({ end }) => Math.min(1000, Math.ceil((1000 * end) / this.length)));
+    const next = direction > 0 ? (places.find((place) => place > now) ?? 1000) : (places.findLast((place) => place < now) ?? 0);
+    this.show(next / 1000);
+  }
+
   replay() {
     if (!this.told.length) return;
     this.isNew = false;
