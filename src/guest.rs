@@ -143,6 +143,7 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
     let plan = Plan {
         system: actix_web::rt::System::try_current(),
         me: me.clone(),
+        has_lasting_address: true,
         limits: config.limits.clone(),
         tls: tls.clone(),
         kept_links: config.kept_links,

@@ -32,6 +32,8 @@ use crate::{
 /// What a thread needs to start the actors of a node. It is sent there once.
 pub(crate) struct Plan {
     pub me: NodeAddr,
+    /// Whether the port was stated, and not chosen by the system.
+    pub has_lasting_address: bool,
     pub limits: Limits,
     /// How the node connects to others. `None` for plain connections.
     pub tls: Option<Tls>,
@@ -98,6 +100,7 @@ impl Plan {
         };
         let mut environment = Environment::new(me, transport(), seed);
         environment.transports = Some(Arc::new(move || transport()));
+        environment.has_lasting_address = self.has_lasting_address;
         environment.launcher = children.launcher(settings.grandchildren());
         environment.interpreter = engine::INTERPRETER;
         environment.engines = engine::starter(settings.scripts.enabled);

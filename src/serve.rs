@@ -247,6 +247,7 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
     let plan = Plan {
         system: actix_web::rt::System::try_current(),
         me,
+        has_lasting_address: asked.port() != 0 || config.advertise.is_some(),
         limits: config.limits.clone(),
         tls: tls.clone(),
         kept_links: config.kept_links,

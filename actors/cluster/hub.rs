@@ -29,6 +29,9 @@ use crate::{
     settings::{Settings, defaults},
 };
 
+/// How long members take to find a seed that has restarted: they look every 100 ms, and then join through it.
+const FINDING_TIME: Duration = Duration::from_millis(300);
+
 /// A state machine that readers wait for.
 pub(crate) trait Machine: Send + 'static {
     /// The readers that have something to take. The id 0 stands for all who wait in [`Hub::until`].
@@ -56,6 +59,15 @@ pub(crate) struct Values {
     pub member_since: Option<Duration>,
     /// Whether the application has had a handle, and so may read at any time.
     pub is_used: bool,
+    /// Whether a member has confirmed that it has all of the replica, since this node was last a member itself.
+    pub is_handed_over: bool,
+}
+
+impl Values {
+    /// Returns whether the replica may have writes that would end with this node's part in the group.
+    pub(crate) fn has_to_hand_over(&self) -> bool {
+        !self.is_handed_over && !self.replica.seen().0.is_empty()
+    }
 }
 
 impl Machine for Values {
@@ -243,6 +255,10 @@ pub(crate) struct Hubs {
     pub epoch: u64,
     /// Notified when values have changed, on a node that saves its state.
     pub unsaved: Option<Notify>,
+    /// The time since its start before which the node takes no value for absent.
+    pub unsure_until: Duration,
+    /// The groups that the node has been in since their beginning.
+    pub founded: Vec<Gid>,
     /// The groups whose values the node has had in full, which may be none: true while it has been a member ever since.
     whole: Mutex<BTreeMap<Gid, bool>>,
 }
@@ -268,8 +284,19 @@ impl Hubs {
             removal_time: settings.retained_age,
             epoch,
             unsaved: saves.then(Notify::new),
+            unsure_until: Duration::ZERO,
+            founded: Vec::new(),
             whole: Mutex::default(),
         }
+    }
+
+    /// Returns the hubs of a node that may have had members before it started, and has no way to find them.
+    pub(crate) fn awaiting_former_members(self) -> Hubs {
+        Hubs { unsure_until: FINDING_TIME, ..self }
+    }
+
+    pub(crate) fn founding(self, founded: Vec<Gid>) -> Hubs {
+        Hubs { founded, ..self }
     }
 
     /// Returns `None` unless the node has had the values of a group in full, and else whether it has been a member ever since.

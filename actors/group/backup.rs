@@ -3,20 +3,20 @@
 //! ```text
 //! {"map": "flags", "key": "sale", "value": true}
 //! {"map": "files", "key": "logo", "value": [137, 80], "cbor": "QolQ"}     JSON would not give the same value back
-//! {"counter": "visits", "value": 3}
+//! {"counter": "visits", "value": 3, "shares": ["…"]}                      see [`Share`]
 //! ```
 //!
 //! `export({map, after})` answers with a page of records. `after` has the names of the last record of the page before, and an empty page is
-//! the end. A key that exists all the time is on exactly one page. `import(records)` sets the keys, and adds to each counter what it lacks
-//! of its value, so it can be repeated.
+//! the end. A key that exists all the time is on exactly one page. `import(records)` sets the keys, and brings each counter to its
+//! value, so it can be repeated.
 
-use std::collections::BTreeMap;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind, FromArguments as _, Reply},
     packed::Packed,
-    value::{Object, Value},
-    values::{Key, MOST_VALUE_BYTES, Slot},
+    value::{Object, Text, Value},
+    values::{Key, MOST_VALUE_BYTES, Replica, Share, Slot},
     wire::{self, Limits},
 };
 use futures_util::future::join_all;
@@ -30,6 +30,40 @@ const PAGE_BYTES: usize = 128 << 10;
 
 /// What a record counts beside its texts.
 const RECORD_BYTES: usize = 64;
+
+/// The most shares of a counter in its record, which is then no longer than that of the largest value.
+const MAX_SHARES: usize = 8_192;
+
+/// What a share counts: about the length of its text.
+const SHARE_BYTES: usize = 100;
+
+/// What a record holds.
+enum Content {
+    /// The value of a map, as it is stored.
+    Value(Packed),
+    Counter {
+        sum: i64,
+        shares: Vec<Share>,
+    },
+}
+
+impl Content {
+    fn of_counter(replica: &Replica, name: &Text) -> Content {
+        let mut shares = Vec::from_iter(replica.shares(name));
+        if shares.len() > MAX_SHARES {
+            shares.sort_by_key(|share| Reverse(share.amount().abs()));
+            shares.truncate(MAX_SHARES);
+        }
+        Content::Counter { sum: replica.count(name), shares }
+    }
+
+    fn bytes(&self) -> usize {
+        match self {
+            Content::Value(packed) => packed.bytes().len(),
+            Content::Counter { shares, .. } => shares.len() * SHARE_BYTES,
+        }
+    }
+}
 
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -46,29 +80,39 @@ pub(super) struct Record {
     counter: Option<String>,
     value: Value,
     cbor: Option<String>,
+    shares: Vec<String>,
 }
 
 impl Record {
     fn key(&self) -> Result<Key, CallError> {
         match (&self.map, &self.key, &self.counter) {
             (Some(map), Some(key), None) => Ok(Key(map.as_str().into(), Slot::Key(key.as_str().into()))),
-            (None, None, Some(counter)) => Ok(Key(counter.as_str().into(), Slot::Writer(u64::MAX))),
+            (None, None, Some(counter)) => Ok(Key(counter.as_str().into(), Slot::Share(u64::MAX))),
             _ => Err(bad("a record has `map` and `key`, or `counter`")),
         }
     }
 
-    /// Returns the key, with the value of a map as it is stored or with the sum of a counter.
-    fn read(self) -> Result<(Key, Result<Packed, i64>), CallError> {
+    fn read(self) -> Result<(Key, Content), CallError> {
         let key = self.key()?;
-        let stored = match &key.1 {
-            Slot::Key(_) => Ok(self.packed()?),
-            Slot::Writer(_) if self.cbor.is_some() => return Err(bad("a counter has no `cbor`")),
-            Slot::Writer(_) => {
-                Err(self.value.deserialize::<i64>().map_err(|_| bad("the `value` of a counter is a whole number"))?)
-            }
-        };
-        key.check_sizes(stored.as_ref().map_or(0, |packed| packed.bytes().len()))?;
-        Ok((key, stored))
+        if self.counter.is_some() {
+            key.check_sizes(0)?;
+            return Ok((key, self.counted()?));
+        }
+        if !self.shares.is_empty() {
+            return Err(bad("a key of a map has no `shares`"));
+        }
+        let packed = self.packed()?;
+        key.check_sizes(packed.bytes().len())?;
+        Ok((key, Content::Value(packed)))
+    }
+
+    fn counted(self) -> Result<Content, CallError> {
+        if self.cbor.is_some() {
+            return Err(bad("a counter has no `cbor`"));
+        }
+        let sum = self.value.deserialize().map_err(|_| bad("the `value` of a counter is a whole number"))?;
+        let shares = self.shares.iter().map(|share| share.parse()).collect::<Result<_, _>>()?;
+        Ok(Content::Counter { sum, shares })
     }
 
     /// Returns the value of a map as it is stored.
@@ -117,14 +161,18 @@ fn is_same(json: &Value, packed: &Packed) -> bool {
     })
 }
 
-fn record(Key(name, slot): Key, stored: Result<Packed, i64>) -> Value {
-    let fields = match (slot, stored) {
-        (Slot::Key(key), Ok(packed)) => {
+fn record(Key(name, slot): Key, content: Content) -> Value {
+    let fields = match content {
+        Content::Value(packed) => {
+            let key = if let Slot::Key(key) = slot { Some(key.into()) } else { None };
             let json = as_json(&packed);
             let cbor = (!json.as_ref().is_some_and(|json| is_same(json, &packed))).then(|| packed.to_text());
-            vec![("map", Some(name.into())), ("key", Some(key.into())), ("value", json), ("cbor", cbor)]
+            vec![("map", Some(name.into())), ("key", key), ("value", json), ("cbor", cbor)]
         }
-        (_, sum) => vec![("counter", Some(name.into())), ("value", sum.err().map(Value::from))],
+        Content::Counter { sum, shares } => {
+            let shares = Vec::from_iter(shares.iter().map(|share| Value::from(share.to_string())));
+            vec![("counter", Some(name.into())), ("value", Some(sum.into())), ("shares", Some(shares.into()))]
+        }
     };
     fields.into_iter().filter_map(|(name, value)| Some((name, value?))).collect::<Object>().into()
 }
@@ -142,16 +190,16 @@ pub(super) async fn export(scope: Scope, arguments: Vec<Value>) -> Reply {
         let mut bytes = 0;
         for (key, packed) in replica.after(after.as_ref()).filter(is_meant) {
             let slot = if let Slot::Key(slot) = &key.1 { slot.len() } else { 0 };
-            bytes += RECORD_BYTES + key.0.len() + slot + packed.map_or(0, |packed| packed.bytes().len());
+            let content = packed.cloned().map_or_else(|| Content::of_counter(replica, &key.0), Content::Value);
+            bytes += RECORD_BYTES + key.0.len() + slot + content.bytes();
             if bytes > PAGE_BYTES && !page.is_empty() {
                 break;
             }
-            let stored = packed.cloned().ok_or_else(|| replica.count(&key.0));
-            page.push((key, stored));
+            page.push((key, content));
         }
         page
     })?;
-    value(page.into_iter().map(|(key, stored)| record(key, stored)).collect::<Vec<_>>())
+    value(page.into_iter().map(|(key, content)| record(key, content)).collect::<Vec<_>>())
 }
 
 /// Returns the number of records. Nothing is written if one of them is malformed.
@@ -164,18 +212,13 @@ pub(super) async fn import(scope: Scope, records: Vec<Record>, is_replicated: bo
     let all = scope.group().map::<String, Value>("");
     all.caught_up().await?;
     let all = if is_replicated { all.replicated() } else { all };
-    let writes = writes.into_iter().map(|(Key(name, slot), stored)| {
-        all.write_replica(move |replica, now, time_of_day| match (slot, stored) {
-            (Slot::Key(key), Ok(packed)) => replica.set(now, time_of_day, &name, key, Some(packed)),
-            (_, sum) => {
-                let lacking = sum.err().and_then(|sum| sum.checked_sub(replica.count(&name)));
-                replica.add(
-                    now,
-                    time_of_day,
-                    &name,
-                    lacking.ok_or_else(|| bad(format_args!("the counter {name} would overflow")))?,
-                )
+    let writes = writes.into_iter().map(|(Key(name, slot), content)| {
+        all.write_replica(move |replica, now, time_of_day| match (slot, content) {
+            (_, Content::Counter { sum, shares }) => replica.restore_counter(now, time_of_day, &name, sum, &shares),
+            (Slot::Key(key), Content::Value(packed)) => {
+                Ok(vec![replica.set(now, time_of_day, &name, key, Some(packed))?])
             }
+            (_, Content::Value(_)) => Err(bad("a record of a map has a `key`")),
         })
     });
     let results = join_all(writes).await;

@@ -72,6 +72,20 @@ impl<T: Clone + 'static> Held<T> {
         with: T,
         task: impl Future<Output = ()> + 'static,
     ) -> Reply {
+        let (name, _) = scope.caller().wiring().actors.routes.deliver(NameAndChance).await?;
+        self.start_as(name.clone(), scope, bytes, with, task)?;
+        value(name)
+    }
+
+    /// Runs such a task under a name.
+    pub(super) fn start_as(
+        &self,
+        name: String,
+        scope: &Scope,
+        bytes: usize,
+        with: T,
+        task: impl Future<Output = ()> + 'static,
+    ) -> Result<(), CallError> {
         let caller = scope.caller();
         let wiring = scope.caller().wiring();
         let full = |why| {
@@ -81,15 +95,14 @@ impl<T: Clone + 'static> Held<T> {
             )
         };
         let memory = wiring.budgets.timers.take(caller.client(), defaults::TASK_BYTES + bytes).map_err(full)?;
-        let (name, _) = wiring.actors.routes.deliver(NameAndChance).await?;
         let held = Rc::downgrade(&self.0);
         let own = name.clone();
         let running = spawn(async move {
             task.await;
             drop(held.upgrade().and_then(|held| held.borrow_mut().remove(&own)));
         });
-        self.0.borrow_mut().insert(name.clone(), HeldTask { running: running.abort_handle(), with, _memory: memory });
-        value(name)
+        self.0.borrow_mut().insert(name, HeldTask { running: running.abort_handle(), with, _memory: memory });
+        Ok(())
     }
 
     /// Calls a function with each event, with the rights of the caller, and answers with the name of the subscription.

@@ -11,6 +11,7 @@ mod held;
 mod locating;
 pub(crate) mod routes;
 pub(crate) mod status;
+pub(crate) mod timers;
 mod topics;
 mod values;
 

@@ -3,8 +3,10 @@
 //! | method | answers |
 //! |---|---|
 //! | `publish(topic, message)` | null |
+//! | `publishEach(topic, messages)` | how many of the first messages it has published, in their order; at least one, and all unless one fails or subscribers are slow |
 //! | `subscribe(topic, function[, {presence, whenSlow}])` | a name; the function gets each message and gap, and with `presence` the joins and leaves; `whenSlow` is `wait` or `gap` |
 //! | `unsubscribe(name)` | the name |
+//! | `follows(name)` | whether that subscription lasts |
 //! | `track(topic, key[, state[, {ttl}]])` | a name; the entry of a caller from outside ends after `ttl` milliseconds, by default a minute |
 //! | `renew(name[, state])` | the name; the time of the entry begins again |
 //! | `untrack(name)` | the name |
@@ -18,7 +20,10 @@ use chinwag_protocol::{
 };
 use futures_util::{StreamExt as _, stream};
 use serde::Deserialize;
-use tokio::{sync::Notify, time::timeout};
+use tokio::{
+    sync::Notify,
+    time::{Instant, timeout},
+};
 
 use super::held::{Held, data, function_at};
 use crate::{
@@ -55,6 +60,8 @@ pub(super) fn service() -> AnyService {
         .refusing_method("publish", |_, scope, (topic, message): (String, Value)| async move {
             scope.group().topic(topic).publish(data(message)?).await
         })
+        .refusing_method("publishEach", |_, scope, (topic, messages)| publish_each(scope, topic, messages))
+        .method("follows", |state, (name,): (String,)| state.subscriptions.find(&name).is_ok())
         .raw("subscribe", |state, scope, arguments, _| Box::pin(subscribe(state.clone(), scope, arguments)))
         .try_method("unsubscribe", |state, (name,)| state.subscriptions.end(name))
         .raw("track", |state, scope, arguments, _| Box::pin(track(state.clone(), scope, arguments)))
@@ -75,6 +82,26 @@ pub(super) fn service() -> AnyService {
             topic.caught_up().await.map(|()| topic.present().iter().map(Present::to_value).collect::<Vec<_>>())
         })
         .into()
+}
+
+/// Ends early once it has waited for an eighth of the call's time. A subscriber thus has about as long for each message as with `publish`.
+async fn publish_each(scope: Scope, topic: String, messages: Vec<Value>) -> Result<usize, CallError> {
+    let clock = scope.caller().wiring().time.clock;
+    let end = clock.after(scope.caller().origin().time_left() / 8);
+    let topic = scope.group().topic(topic);
+    let mut count = 0;
+    for message in messages {
+        match async { topic.publish(data(message)?).await }.await {
+            Ok(()) => count += 1,
+            Err(why) if count == 0 => return Err(why),
+            // the caller gets the error when it goes on
+            Err(_) => break,
+        }
+        if Instant::now() >= end {
+            break;
+        }
+    }
+    Ok(count)
 }
 
 async fn subscribe(state: TopicsState, scope: Scope, arguments: Vec<Value>) -> Reply {

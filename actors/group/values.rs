@@ -7,6 +7,7 @@
 //! | `maps.entries(map)` | an object |
 //! | `maps.watch(map, function)` | a name; the function gets the entries, and then each change |
 //! | `maps.unwatch(name)` | the name |
+//! | `maps.follows(name)` | whether that watch lasts |
 //! | `maps.export([{map, after}])`, `maps.import(records[, options])` | see `backup.rs` |
 //! | `counters.add(counter[, amount[, options]])`, `counters.get(counter)` | the sum on this node |
 //! | `counters.remove(counter[, options])` | null |
@@ -114,6 +115,7 @@ pub(super) fn maps() -> AnyService {
         .refusing_method("import", |_, scope, (records, options)| {
             backup::import(scope, records, is_replicated(options))
         })
+        .method("follows", |watchers, (name,): (String,)| watchers.find(&name).is_ok())
         .try_method("unwatch", |watchers, (name,)| watchers.end(name))
         .into()
 }

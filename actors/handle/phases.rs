@@ -28,6 +28,9 @@ impl NodeHandle {
     /// Waits until the node has joined, and all its parts have caught up. It then has the shared values of its groups, knows the offers of
     /// the members, and performs every rumor that is sent. There is no deadline: [`waits_for`](NodeHandle::waits_for) says what is missing.
     ///
+    /// On a node with a fixed port and without seeds or a data directory, this returns 300 ms after the start at the earliest. Members of
+    /// its former process find it in that time, and may bring values.
+    ///
     /// # Errors
     /// [`ErrorKind::Stopping`] if the node drains, leaves or ends first.
     ///
@@ -40,6 +43,18 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn ready(&self) -> Result<(), CallError> {
+        self.reaches_phase_ready().await?;
+        let wiring = self.wiring();
+        let unsure = wiring.hubs.unsure_until.saturating_sub(wiring.time.uptime.read());
+        if !unsure.is_zero() {
+            wiring.wait_until(wiring.time.clock.after(unsure), std::future::pending()).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits as [`ready`](NodeHandle::ready) does, but not until the node can tell that a shared value is absent.
+    #[doc(hidden)]
+    pub async fn reaches_phase_ready(&self) -> Result<(), CallError> {
         self.wiring().stage.until(|machine| !matches!(machine.phase(), Phase::Starting | Phase::CatchingUp)).await;
         match self.phase() {
             Phase::Ready => Ok(()),

@@ -66,12 +66,19 @@ impl Sharing {
         let phase = self.wiring.stage.phase();
         let is_ready = phase == Phase::Ready;
         let is_member = self.check_member(gid, &self.state.nid).is_ok();
-        // a newcomer may read before this node has heard of it
-        let is_known = self.check_member(gid, &from).is_ok();
+        // a newcomer may read before this node has heard of it, and a former member may hand its values over
+        let is_known = self.check_member(gid, &from).is_ok() || self.check_member(&Gid::all(), &from).is_ok();
         let stays = is_member
             && is_known
             && !self.wiring.stage.is_stopping()
             && !matches!(phase, Phase::Draining | Phase::Left);
+        if !is_member
+            && let Some(hub) = hubs.values.find(gid)
+            && hub.with(|values| values.has_to_hand_over())
+        {
+            let answer = hub.with(|values| values.replica.answer(question));
+            return ComparisonReply { answer, has_caught_up: false, stays, is_ready };
+        }
         if !is_member || hubs.values.find(gid).is_none() {
             let answer = Replica::new(0, None).answer(question.clone());
             let has_caught_up = is_member && hubs.was_whole(gid) == Some(true);

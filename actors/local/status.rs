@@ -6,6 +6,7 @@
 //! | `get("rumors"[, mid])` | how the last messages of gossip came to this node, or the one with this id | |
 //! | `get("topics"[, page])`, `get("values"[, page])` | up to 1,000 topics, or maps and counters, by group; `page` is `{gid, after, most}` | the node has not caught up by the deadline |
 //! | `get("load", "calls")` | of the load, only the calls under way, which is cheap | |
+//! | `get("lastCopies")` | the groups whose maps and counters would end with this node | |
 //! | `get("links")` | the links that the node's thread has opened | |
 //! | `get("lifecycle")` | `{phase, waitsFor[, drainDelay]}`: the phase of the node, what each part waits for, and the milliseconds of the delay | |
 //! | `ready()` | the node's configuration; the node stops waiting for what it has not caught up with | the node has left |
@@ -44,6 +45,7 @@ use super::{
 };
 use crate::{
     limits::{limiter::Permit, load::Load},
+    outbound::hubs::parts::ValuesPart,
     platform::launcher::{Heap, Launched},
     request::{ReplyFuture, Request, Response, stub, value},
     runtime::errors::unknown_method,
@@ -310,6 +312,14 @@ impl Handler<Request> for Status {
                 match key.as_str().filter(|key| self.state.me.extra(key).is_none()) {
                     Some("topics") => Response::Later(Box::pin(names::topics(caller(), page()))),
                     Some("values") => Response::Later(Box::pin(names::values(caller(), page()))),
+                    Some("lastCopies") => {
+                        let values = ValuesPart { state: self.state.clone(), wiring: self.caller.wiring().clone() };
+                        Response::Later(Box::pin(async move {
+                            value(Vec::from_iter(
+                                values.last_copies().await.iter().map(|gid| Value::from(gid.as_str())),
+                            ))
+                        }))
+                    }
                     _ => Response::Now(self.get(key, argument)),
                 }
             }

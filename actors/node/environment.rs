@@ -69,6 +69,8 @@ pub struct Environment {
     /// Whether the node is in `groups` from their beginning. A node that is started again without what it knew is a
     /// newcomer in them: it runs no gossip that was started before it came back.
     pub founding: bool,
+    /// Whether a former process may have had this address, so that its members look for the node there.
+    pub has_lasting_address: bool,
     /// The node's own clock.
     pub clock: Clock,
     /// Reads the time of day, which can jump. With `None`, it is `incarnation` in milliseconds at the start, and follows `clock`.
@@ -149,6 +151,7 @@ impl Environment {
             seed,
             incarnation: 0,
             founding: true,
+            has_lasting_address: false,
             clock: Clock::default(),
             time_of_day: None,
             boot_clock: None,

@@ -15,6 +15,7 @@ use crate::{
         supervisor::{Ready, Supervisor},
     },
     offer::keep,
+    persistence::timers::PermanentTimers,
     runtime::supervise::{Deliver, Supervised},
     service::{AnyService, Scope},
     wiring::{
@@ -122,6 +123,9 @@ impl Handler<Reconcile> for Lifecycle {
         }
         let wiring = self.node.caller().wiring();
         wiring.hubs.note_whole(&gid, None);
+        if PermanentTimers::of(&wiring.extensions).remove(&gid, None) {
+            wiring.hubs.touch();
+        }
         let supervisor = self.running.borrow_mut().groups.remove(&gid);
         if let Some(supervisor) = supervisor {
             supervisor.close();

@@ -45,6 +45,7 @@ use crate::{
     },
     delivery::Queues,
     dispatch::{inbox::Inbox, pipeline::Pipeline, table::Table},
+    group::timers::{TimersPart, continue_permanent},
     handle::NodeHandle,
     lifecycle::part::Parts,
     local::{
@@ -72,6 +73,7 @@ use crate::{
         peer_calls::{Comm, PeerCalls},
         threads::CommHere,
     },
+    persistence::timers::PermanentTimers,
     request::{Invoke, Request, Response},
     runtime::{
         clock::{Uptime, WallClock},
@@ -119,7 +121,7 @@ pub fn start(environment: Environment) -> NodeHandle {
     environment.members.serve(&mut known);
     let mut rosters = Rosters::new(me.key(), settings.membership.on, &known, &environment.members)
         .forgetting_after(settings.membership.detection.forget_after);
-    let Restored { saving, returning, former, tags, permanent, values, eras } = match environment.durable {
+    let Restored { saving, returning, former, tags, permanent, timers, values, eras } = match environment.durable {
         Some(durable) => restore(&me, clock, durable, &mut known, &mut rosters),
         None => Restored::default(),
     };
@@ -230,7 +232,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         },
         offers: offers.publish(),
         queues: Arc::new(Queues::new(reports.clone())),
-        hubs: Arc::new(Hubs::new(&state.settings, state.incarnation, state.saving.is_some())),
+        hubs: Arc::new(hubs(&state, environment.has_lasting_address)),
         monitors: Monitors::new(state.incarnation),
         keys: Keys::new((&state.settings).into()),
         budgets: state.budgets.clone(),
@@ -313,6 +315,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         ),
         (SingletonsPart::NAME.into(), Rc::new(SingletonsPart(wiring.clone()))),
         (ResidentsPart::NAME.into(), Rc::new(ResidentsPart::new(wiring.clone()))),
+        (TimersPart::NAME.into(), Rc::new(TimersPart(wiring.clone()))),
         ("topics".into(), Rc::new(TopicsPart { hubs: wiring.hubs.clone(), stage: wiring.stage.clone() })),
         ("values".into(), Rc::new(ValuesPart { state: state.clone(), wiring: wiring.clone() })),
     ];
@@ -419,6 +422,10 @@ pub fn start(environment: Environment) -> NodeHandle {
             hub.with(|values| values.replica.restore_eras(eras));
         }
     }
+    if !timers.is_empty() {
+        PermanentTimers::of(&caller.wiring().extensions).restore(timers);
+        crate::runtime::task::spawn(continue_permanent(caller.clone()));
+    }
     if !permanent.is_empty() {
         crate::runtime::task::spawn(put_again(caller, permanent));
     }
@@ -450,6 +457,14 @@ impl Drop for LastMembers {
             on_lost(members);
         }
     }
+}
+
+fn hubs(state: &NodeState, has_lasting_address: bool) -> Hubs {
+    let saves = state.saving.is_some();
+    let hubs = Hubs::new(&state.settings, state.incarnation, saves).founding(state.founded.borrow().clone());
+    let membership = &state.settings.membership;
+    let knows_nobody = membership.seeds.is_empty() && !saves && !state.has_company();
+    if has_lasting_address && membership.on && knows_nobody { hubs.awaiting_former_members() } else { hubs }
 }
 
 /// The groups that a node knows when it starts, and those of them that it has been in since their beginning.

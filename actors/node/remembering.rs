@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 
 use crate::{
     local::{gossip::GossipState, groups::arguments::usable_options, membership::PublishedMembership},
-    persistence::saving::Saving,
+    persistence::{saving::Saving, timers::PermanentTimers},
     platform::durable::{Durable, StoredHistory},
     runtime::clock::Clock,
     wiring::{
@@ -32,6 +32,7 @@ pub(super) struct Restored {
     pub former: GossipMemory,
     pub tags: BTreeMap<String, Value>,
     pub permanent: Vec<durable::Service>,
+    pub timers: durable::Timers,
     pub values: BTreeMap<Gid, Saved>,
     pub eras: BTreeMap<Gid, BTreeMap<Dot, u64>>,
 }
@@ -88,6 +89,7 @@ pub(super) fn restore(
         former: memory.gossip,
         tags: memory.tags,
         permanent: memory.services,
+        timers: memory.timers,
         values,
         eras,
     }
@@ -135,7 +137,9 @@ pub(super) fn keep_saving(
     let mut groups = wiring.cluster.group_changes.subscribe();
     // the state owns what saves it
     let weak = Rc::downgrade(state);
+    let timers = PermanentTimers::of(&wiring.extensions);
     saving.collect_with(move |recorder, is_frozen| {
+        timers.record(recorder);
         for hub in wiring.hubs.values.all() {
             hub.with(|values| recorder.values(&hub.gid, &mut values.replica));
         }

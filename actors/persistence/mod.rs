@@ -2,3 +2,4 @@
 
 pub(crate) mod backlog;
 pub(crate) mod saving;
+pub(crate) mod timers;

@@ -3,13 +3,9 @@
 use std::sync::Arc;
 
 use chinwag_protocol::{call::CallError, value::Text};
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::place::NameInGroup;
 use crate::{cluster::hub::Values, handle::Group};
-
-/// How many shares of a counter are removed at a time. A guess: they then travel in one bundle.
-const MAX_CONCURRENT_REMOVALS: usize = 256;
 
 /// A counter of a group, on which all members converge. Returned by [`Group::counter`]. What a node has added stays when the node is gone.
 ///
@@ -20,7 +16,7 @@ const MAX_CONCURRENT_REMOVALS: usize = 256;
 /// let visits = node.group("all").counter("visits");
 /// visits.add(3).await?;
 /// visits.add(-1).await?;
-/// assert_eq!(visits.get(), 2);
+/// assert_eq!(visits.try_get()?, 2);
 /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 /// ```
 #[derive(Clone, Debug)]
@@ -40,14 +36,15 @@ impl Counter {
     /// As [`Map::set`](super::Map::set), and `BadArgument` if the sum would overflow.
     pub fn add(&self, amount: i64) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
         let place = self.0.clone();
-        async move { place.write(|replica, now, time_of_day| replica.add(now, time_of_day, &place.name, amount)).await }
+        async move {
+            place.write(|replica, now, time_of_day| replica.add(now, time_of_day, &place.name, amount).map(Some)).await
+        }
     }
 
-    /// Removes what this node has seen of the counter, which then begins at 0 again. A member that adds before it has heard of the removal
-    /// may keep all that it has ever added.
+    /// Takes away the additions that this node has seen, so that the counter begins at 0 again. All other additions stay.
     ///
     /// # Errors
-    /// As [`Map::remove`](super::Map::remove) and [`caught_up`](Counter::caught_up). A part may be removed then, and the call can be repeated.
+    /// As [`Map::remove`](super::Map::remove) and [`caught_up`](Counter::caught_up).
     ///
     /// ```
     /// # use chinwag_actors::example::*;
@@ -62,12 +59,7 @@ impl Counter {
         let place = self.0.clone();
         async move {
             place.caught_up().await?;
-            let hub = place.joined_hub().await?;
-            let keys =
-                hub.with(|values| Vec::from_iter(values.replica.shares(&place.name).map(|(key, _)| key.clone())));
-            let remove = |key| place.write(|replica, now, time_of_day| replica.remove(now, time_of_day, key));
-            let removals = Vec::from_iter(keys.into_iter().map(remove));
-            stream::iter(removals).buffer_unordered(MAX_CONCURRENT_REMOVALS).try_collect().await
+            place.write(|replica, now, _| replica.remove_counter(now, &place.name)).await
         }
     }
 
@@ -90,7 +82,16 @@ impl Counter {
         self.0.caught_up().await
     }
 
-    /// Returns the sum, as far as this node knows it. This asks no other node.
+    /// Returns the sum. This asks no other node.
+    ///
+    /// # Errors
+    /// `Busy` if this node has not [caught up](Counter::caught_up), so that the sum is unknown, and `UnknownGroup` if it is no member.
+    pub fn try_get(&self) -> Result<i64, CallError> {
+        self.0.check_caught_up()?;
+        Ok(self.get())
+    }
+
+    /// Returns the sum of what this node has so far, which is too little before it has caught up. Prefer [`try_get`](Counter::try_get).
     pub fn get(&self) -> i64 {
         self.0.hub().map_or(0, |hub| hub.with(|values| values.replica.count(&self.0.name)))
     }

@@ -13,7 +13,7 @@ use chinwag_protocol::{
     call::{CallError, ErrorKind},
     packed::Packed,
     value::{Text, Value},
-    values::{Entry, Key, Replica, Saved},
+    values::{Replica, Saved, ValueWrite},
     watcher::Difference,
 };
 use futures_util::Stream;
@@ -81,17 +81,21 @@ impl NameInGroup<Values> {
     }
 
     pub(super) fn has_caught_up(&self) -> bool {
-        self.hub().is_ok_and(|hub| hub.with(|values| values.member_since.is_some() && values.schedule.has_caught_up()))
+        self.check_caught_up().is_ok()
+    }
+
+    pub(super) fn check_caught_up(&self) -> Result<(), CallError> {
+        catching_up::check_values(&self.caller, self.hub()?)
     }
 
     pub(super) async fn caught_up(&self) -> Result<(), CallError> {
         catching_up::values(&self.caller, self.hub()?).await
     }
 
-    /// Makes a write, as [`values::write`] does.
-    pub(super) async fn write(
+    /// Makes writes, as [`values::write`] does.
+    pub(super) async fn write<W: IntoIterator<Item = ValueWrite>>(
         &self,
-        write: impl FnOnce(&mut Replica, Duration, u64) -> Result<(Key, Entry), CallError>,
+        write: impl FnOnce(&mut Replica, Duration, u64) -> Result<W, CallError>,
     ) -> Result<(), CallError> {
         values::write(&self.caller, self.hub()?, self.is_replicated, write).await
     }
@@ -99,8 +103,8 @@ impl NameInGroup<Values> {
     pub(super) async fn synced(&self) -> Result<(), CallError> {
         let is_over = |values: &Values, now: Duration| {
             let has_waited = values.member_since.is_none_or(|since| now.saturating_sub(since) >= SYNC_TIMEOUT);
-            values.schedule.has_caught_up()
-                || !values.schedule.has_had_company()
+            let has_nothing_to_await = values.schedule.has_caught_up() || !values.schedule.has_had_company();
+            has_nothing_to_await && now >= self.caller.wiring().hubs.unsure_until
                 || has_waited && !values.schedule.is_pulling()
         };
         self.joined_hub().await?.until(|values, now| Ok(is_over(values, now).then_some(()))).await
@@ -133,9 +137,9 @@ impl<K, V> Map<K, V> {
     }
 
     /// Writes any value of the group.
-    pub(crate) async fn write_replica(
+    pub(crate) async fn write_replica<W: IntoIterator<Item = ValueWrite>>(
         &self,
-        write: impl FnOnce(&mut Replica, Duration, u64) -> Result<(Key, Entry), CallError>,
+        write: impl FnOnce(&mut Replica, Duration, u64) -> Result<W, CallError>,
     ) -> Result<(), CallError> {
         self.0.write(write).await
     }
@@ -173,7 +177,7 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Map<K, V>
     ) -> Result<(), CallError> {
         let key = key?;
         let value = value?;
-        place.write(|replica, now, time_of_day| replica.set(now, time_of_day, &place.name, key, value)).await
+        place.write(|replica, now, time_of_day| replica.set(now, time_of_day, &place.name, key, value).map(Some)).await
     }
 
     /// Returns the same map, whose writes succeed only once another member holds them that is not draining. Such a write outlives this
@@ -187,26 +191,33 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Map<K, V>
         Map(self.0.replicated(), PhantomData)
     }
 
-    /// Returns the value of a key, as this node has it. `None` means "absent" only once it has [caught up](Map::caught_up).
+    /// Returns the value of a key, as this node has it. This asks no other node.
     ///
     /// # Errors
-    /// [`ErrorKind::BadArgument`] if the value is no `V`.
+    /// [`ErrorKind::Busy`] if this node lacks the key and has not [caught up](Map::caught_up), so that it does not know whether there is
+    /// one. [`ErrorKind::UnknownGroup`] if it lacks the key and is no member, and [`ErrorKind::BadArgument`] if the value is no `V`.
     pub fn get(&self, key: impl Into<K>) -> Result<Option<V>, CallError> {
         let place = &self.0;
-        let key = self.0.write_key(&key.into())?;
-        place
-            .hub()?
-            .with(|values| values.replica.get(&place.name, &key).cloned())
-            .map(|value| place.read(&value))
-            .transpose()
+        let key = place.write_key(&key.into())?;
+        let hub = place.hub()?;
+        let held = || hub.with(|values| values.replica.get(&place.name, &key).cloned());
+        let mut value = held();
+        if value.is_none() {
+            place.check_caught_up()?;
+            // the key may have come with the last page
+            value = held();
+        }
+        value.map(|value| place.read(&value)).transpose()
     }
 
     /// Returns all entries, in the order of the texts of their keys. This asks no other node.
     ///
     /// # Errors
+    /// [`ErrorKind::Busy`] if this node has not [caught up](Map::caught_up), [`ErrorKind::UnknownGroup`] if it is no member, and
     /// [`ErrorKind::BadArgument`] if a key is no `K` or a value no `V`.
     pub fn entries(&self) -> Result<Vec<(K, V)>, CallError> {
         let place = &self.0;
+        place.check_caught_up()?;
         let entries = place.hub()?.with(|values| values.replica.entries(&place.name));
         entries.iter().map(|(key, value)| Ok((place.read_key(key)?, place.read(value)?))).collect()
     }

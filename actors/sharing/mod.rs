@@ -3,7 +3,7 @@
 //! ```text
 //! group.topic::<Said>("room:42")      publish, subscribe, messages; track, present, changes
 //! group.map::<String, Flag>("flags")  set, remove, get, entries, watch
-//! group.counter("visits")             add, get
+//! group.counter("visits")             add, try_get
 //! ```
 //!
 //! All handles are cheap to clone and work on any thread, also in a program without actors. Reads are local. The protocols are

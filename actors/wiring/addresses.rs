@@ -13,9 +13,9 @@ use chinwag_protocol::{
 use super::messages::{
     AddCallback, AddGroup, AddOffer, AddPart, Advance, Apply, Broadcast, Close, Configuration, ConfirmMembers, Cross,
     Deleted, Dispatch, DispatchPacked, Enter, Evaluate, Farewell, FinishSaving, Greet, GroupChanged, Inputs, Install,
-    InterruptScripts, Keep, LatestLife, Meet, Members, NameAndChance, Observed, OwnGroups, Reconcile, RemoveGroup,
-    RemoveOffer, SaveChanges, ScriptsIdle, SendCall, SetFanout, ShareFacts, StampAgain, StampEdit, StartService,
-    StatedHashes, Stop, Subscribe, Unreachable,
+    InterruptScripts, Keep, LatestLife, Meet, Members, NameAndChance, Observed, OwnGroups, PeersWith, Reconcile,
+    RemoveGroup, RemoveOffer, SaveChanges, ScriptsIdle, SendCall, SetFanout, ShareFacts, StampAgain, StampEdit,
+    StartService, StatedHashes, Stop, Subscribe,
 };
 use crate::{
     request::{FromPeer, Request},
@@ -53,7 +53,7 @@ address! {
 }
 address! {
     /// The membership: which nodes are alive.
-    MembershipAddress: Request, FromPeer, Inputs, Observed, Unreachable, LatestLife, Greet, GroupChanged, Subscribe, Farewell,
+    MembershipAddress: Request, FromPeer, Inputs, Observed, PeersWith, LatestLife, Greet, GroupChanged, Subscribe, Farewell,
         ConfirmMembers, ShareFacts
 }
 address! {

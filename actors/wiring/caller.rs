@@ -10,6 +10,7 @@ use chinwag_protocol::{
     group::Group,
     identity::{Gid, Nid, NodeAddr},
     lifecycle::Phase,
+    swim::Status,
     value::{Function, Value},
 };
 use futures_util::{Stream, StreamExt as _};
@@ -24,7 +25,7 @@ use crate::{
         work::WorkToken,
     },
     wiring::{
-        messages::{AddCallback, Apply, CallbackFuture, Lasting, Members, SendCall, Unreachable},
+        messages::{AddCallback, Apply, CallbackFuture, Lasting, Members, PeersWith, SendCall},
         node_wiring::NodeWiring,
     },
 };
@@ -248,7 +249,7 @@ impl Caller {
     /// The members that have never answered anybody, although they were asked.
     pub(crate) async fn unreachable(&self) -> BTreeSet<Nid> {
         if self.wiring.cluster.standing.has_unheard() {
-            self.wiring.actors.ask_membership(Unreachable).await.unwrap_or_default()
+            self.wiring.actors.ask_membership(PeersWith(Status::Unreachable)).await.unwrap_or_default()
         } else {
             BTreeSet::new()
         }

@@ -322,10 +322,10 @@ pub(crate) enum Observed {
     Stop(Stamp),
 }
 
-/// Asks which members have never answered anybody, although they were asked.
+/// Asks which peers have a status.
 #[derive(Debug, Message)]
 #[rtype(result = "BTreeSet<Nid>")]
-pub(crate) struct Unreachable;
+pub(crate) struct PeersWith(pub chinwag_protocol::swim::Status);
 
 /// Asks for the latest life of any member, this node included.
 #[derive(Debug, Message)]

@@ -41,7 +41,7 @@ pub(crate) struct ExportArgs {
     /// Add a first and a last line, by which `chinwag import` notices a file that is cut off; this is the default
     #[arg(long)]
     sealed: bool,
-    /// Print only the records
+    /// Print only the records, and of a counter only its sum, which counts twice if it is imported beside a member that still has it
     #[arg(long, conflicts_with = "sealed")]
     plain: bool,
     /// Succeed although the node reaches at most half of its members, and so may lack their writes
@@ -104,6 +104,9 @@ pub(super) async fn export(ExportArgs { gid, sealed: _, plain, stale, connect }:
             Ok(records) => records,
             Err(why) => return Err(client.failure(&why).await),
         };
+        if plain {
+            records = records.iter().map(without_shares).collect();
+        }
         print_lines(&records)?;
         count += records.len();
         last = records.pop();
@@ -113,6 +116,11 @@ pub(super) async fn export(ExportArgs { gid, sealed: _, plain, stale, connect }:
             return members.map_or(Ok(()), |members| require_majority(&client, &members));
         }
     }
+}
+
+fn without_shares(record: &Value) -> Value {
+    let fields = record.as_object().into_iter().flat_map(Object::iter).filter(|(name, _)| *name != "shares");
+    fields.map(|(name, value)| (name, value.clone())).collect::<Object>().into()
 }
 
 /// Checks that the node reaches most of its members. Those that have left or were removed do not count.

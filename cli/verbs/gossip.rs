@@ -14,6 +14,7 @@ use crate::{
         escape::plain,
         listing::{Listing, Tone, print_json},
     },
+    system::ending::note,
     verbs::{
         call::arguments,
         client::{Client, ConnectArgs, Failure, print},
@@ -55,7 +56,7 @@ enum GossipVerb {
         #[command(flatten)]
         connect: ConnectArgs,
     },
-    /// Let the node call a function in JavaScript at intervals
+    /// Let the node call a function in JavaScript at intervals; with a data directory, also after a restart
     #[command(after_help = "Examples:
   chinwag gossip at town 10s '() => distribution.town.gossip.send([], {service: \"math\", method: \"tick\"}, () => {})'")]
     At {
@@ -104,9 +105,25 @@ pub(super) async fn run(args: GossipArgs) -> Result<(), Failure> {
         }
         GossipVerb::At { gid, interval, function, connect } => {
             let interval_ms = interval.as_secs_f64() * 1_000.0;
-            timer(gid, "at", vec![interval_ms.into(), Function::new(function).into()], connect).await
+            let json = connect.json;
+            let client = Client::new(connect)?;
+            let mut arguments = vec![interval_ms.into(), Function::new(function).into()];
+            // a reference node has neither a load nor options
+            let load =
+                client.ask("status", "get", vec!["load".into()]).await.ok().filter(|load| load.as_object().is_some());
+            if load.is_some() {
+                arguments.push(Object::from_iter([("permanent", true)]).into());
+            }
+            timer(&client, gid, "at", arguments, json).await?;
+            if load.is_none_or(|load| load.get("data.failing").is_none()) {
+                note(&format_args!("{} has no data directory, so the timer ends with it", client.node));
+            }
+            Ok(())
         }
-        GossipVerb::Del { gid, name, connect } => timer(gid, "del", vec![name.into()], connect).await,
+        GossipVerb::Del { gid, name, connect } => {
+            let json = connect.json;
+            timer(&Client::new(connect)?, gid, "del", vec![name.into()], json).await
+        }
         GossipVerb::Ls { gid, connect } => list(gid, connect).await,
     }
 }
@@ -173,9 +190,8 @@ async fn send(
 }
 
 /// Starts or stops a timer, whose name is the answer.
-async fn timer(gid: Gid, method: &str, arguments: Vec<Value>, connect: ConnectArgs) -> Result<(), Failure> {
-    let json = connect.json;
-    let answer = Client::new(connect)?.call(Call::new(gid, "gossip", method, arguments)).await?.into_value();
+async fn timer(client: &Client, gid: Gid, method: &str, arguments: Vec<Value>, json: bool) -> Result<(), Failure> {
+    let answer = client.call(Call::new(gid, "gossip", method, arguments)).await?.into_value();
     match answer.as_str() {
         Some(name) if !json => print(&plain(name)),
         _ => print_json(&Value::Object(Object::from_iter([("name", answer)]))),

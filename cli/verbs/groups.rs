@@ -16,6 +16,7 @@ use clap::{Args, Subcommand};
 use futures_util::stream;
 
 use super::{
+    last_copy,
     names::{self, Place},
     plural::counted,
 };
@@ -74,6 +75,9 @@ enum GroupsVerb {
         /// everybody
         #[arg(long, value_name = "OVERLAY", default_value = "clique", value_parser = values::word::<Overlay>)]
         overlay: Overlay,
+        /// Go on although none of the nodes can take the group's maps and counters
+        #[arg(long)]
+        force: bool,
         #[command(flatten)]
         connect: ConnectArgs,
     },
@@ -94,6 +98,9 @@ enum GroupsVerb {
         gid: Gid,
         /// SID that the node has in the group, or its address
         sid: String,
+        /// Go on although the node has the last copy of the group's maps and counters
+        #[arg(long)]
+        force: bool,
         #[command(flatten)]
         connect: ConnectArgs,
     },
@@ -124,12 +131,18 @@ pub(super) async fn run(args: GroupsArgs) -> Result<(), Failure> {
     match args.verb {
         GroupsVerb::Ls { connect } => list(connect).await,
         GroupsVerb::Get { gid, connect } => get(&gid, connect).await,
-        GroupsVerb::Put { gid, nodes, option, overlay, connect } => {
-            let options = values::each_once("--option", &option).map_err(Failure::Misuse)?;
-            put(gid, &nodes, options, overlay, connect).await
+        GroupsVerb::Put { gid, nodes, option, overlay, force, connect } => {
+            let json = connect.json;
+            let config = configuration(&gid, values::each_once("--option", &option).map_err(Failure::Misuse)?)?;
+            let client = Client::new(connect)?;
+            let nodes = find_all(&client, &nodes).await?;
+            if !force {
+                last_copy::check_edit(&client, &gid, &nodes).await?;
+            }
+            put(&client, config, nodes, overlay, json).await
         }
         GroupsVerb::Add { gid, node, connect } => add(&gid, &node, connect).await,
-        GroupsVerb::Rem { gid, sid, connect } => {
+        GroupsVerb::Rem { gid, sid, force, connect } => {
             let json = connect.json;
             let client = Client::new(connect)?;
             // the connected node need not hold the group
@@ -137,6 +150,11 @@ pub(super) async fn run(args: GroupsArgs) -> Result<(), Failure> {
             let sid = key_of(targets.as_deref().unwrap_or_default(), sid);
             if let Some(targets) = &targets {
                 note_if_unknown(&client, &gid, targets, &sid).await;
+                if !force {
+                    let staying = targets.iter().filter(|target| target.sids != [sid.as_str()]);
+                    last_copy::check_edit(&client, &gid, &Vec::from_iter(staying.map(|target| target.node.clone())))
+                        .await?;
+                }
             }
             change(
                 &client,
@@ -209,23 +227,29 @@ async fn get(gid: &Gid, connect: ConnectArgs) -> Result<(), Failure> {
     if json { Ok(()) } else { listing.print() }
 }
 
-async fn put(
-    gid: Gid,
-    nodes: &[String],
-    options: Vec<(String, Value)>,
-    overlay: Overlay,
-    connect: ConnectArgs,
-) -> Result<(), Failure> {
-    let json = connect.json;
+fn configuration(gid: &Gid, options: Vec<(String, Value)>) -> Result<GroupConfig, Failure> {
     let mut config = GroupConfig::new(gid.clone());
     for (name, value) in options {
         config = config.with(&name, value);
     }
     typed::check_group_options("groups", "put", &[config.to_value()]).map_err(Failure::Misuse)?;
-    let client = Client::new(connect)?;
+    Ok(config)
+}
+
+/// Returns the nodes that SIDs or addresses name.
+async fn find_all(client: &Client, nodes: &[String]) -> Result<Vec<NodeAddr>, Failure> {
     let members =
-        if nodes.iter().any(|node| !node.contains(':')) { cluster::members(&client).await? } else { Vec::new() };
-    let nodes = nodes.iter().map(|node| cluster::find(&members, node)).collect::<Result<Vec<NodeAddr>, _>>()?;
+        if nodes.iter().any(|node| !node.contains(':')) { cluster::members(client).await? } else { Vec::new() };
+    nodes.iter().map(|node| cluster::find(&members, node)).collect()
+}
+
+async fn put(
+    client: &Client,
+    config: GroupConfig,
+    nodes: Vec<NodeAddr>,
+    overlay: Overlay,
+    json: bool,
+) -> Result<(), Failure> {
     let count = u32::try_from(nodes.len()).unwrap_or(u32::MAX);
     // the same overlay whenever the command is repeated
     let neighbours = overlay.neighbours(count, &mut Chance::new(1)).map_err(|why| Failure::Misuse(why.to_string()))?;
@@ -234,8 +258,8 @@ async fn put(
         known.filter_map(|other| nodes.get(other as usize).cloned()).collect()
     };
     let whole = Group::from(nodes.clone()).to_value();
-    let what = format!("are the group {gid}");
-    if let Some(mut answers) = edit(&client, "put", &[config.to_value(), whole.clone()]).await? {
+    let what = format!("are the group {}", config.gid);
+    if let Some(mut answers) = edit(client, "put", &[config.to_value(), whole.clone()]).await? {
         // an overlay then narrows the view of each node
         if overlay == Overlay::Clique {
             // the other answers are those of former members
@@ -248,7 +272,6 @@ async fn put(
     }
     let remote = Remote::new("groups", "put");
     let putting = nodes.iter().zip(0_u32..).map(|(node, number)| {
-        let client = &client;
         let remote = &remote;
         let view = Group::from(view(number)).to_value();
         let config = config.to_value();

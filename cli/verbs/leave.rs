@@ -6,6 +6,7 @@ use chinwag::{CallError, Gid, NodeAddr, Remote, Value, protocol::group::Group};
 use clap::Args;
 use futures_util::{StreamExt as _, stream};
 
+use super::last_copy;
 use crate::{
     options::values,
     output::listing::print_json,
@@ -33,18 +34,24 @@ pub(crate) struct LeaveArgs {
     /// Only those that failed at least this long ago, such as 1h
     #[arg(long, value_name = "TIME", requires = "failed", conflicts_with = "member", value_parser = values::TIME)]
     older_than: Option<Duration>,
+    /// Go on although the node has the last copy of a group's maps and counters
+    #[arg(long, conflicts_with = "failed")]
+    force: bool,
     #[command(flatten)]
     connect: ConnectArgs,
 }
 
 pub(super) async fn run(args: LeaveArgs) -> Result<(), Failure> {
-    let LeaveArgs { member, failed, older_than, connect } = args;
+    let LeaveArgs { member, failed, older_than, force, connect } = args;
     let json = connect.json;
     let client = Client::new(connect)?;
     if failed {
         return forget_failed(&client, older_than, json).await;
     }
     let Some(member) = member else {
+        if !force {
+            last_copy::check_end_of(&client).await?;
+        }
         client.ask("membership", "leave", Vec::new()).await?;
         return if json {
             print_json(&serde_json::json!({"left": client.node.to_string()}))
@@ -58,6 +65,9 @@ pub(super) async fn run(args: LeaveArgs) -> Result<(), Failure> {
     let Some(removed) = find(&node) else {
         return Err(Failure::Refused(format!("{} knows no member {member}", client.node)));
     };
+    if !force && removed.status == "alive" && takes_part(removed) {
+        last_copy::check_end_of(&client.of(removed.node.clone())).await?;
+    }
     let mut targets = cluster::targets(&client, &Gid::all()).await?;
     targets.retain(|target| !target.node.is_same_node(&node));
     // the answer of a member that nobody has ever heard from is not worth waiting for

@@ -17,6 +17,7 @@ mod gossip;
 mod groups;
 mod join;
 pub(crate) mod keys;
+mod last_copy;
 mod leave;
 mod logs;
 mod map;

@@ -6,6 +6,7 @@ use chinwag::{Call, ErrorKind, Gid, Value, protocol::value::Object};
 use clap::Args;
 use tokio::time::{Instant, sleep};
 
+use super::last_copy;
 use crate::{
     output::{escape::plain, listing::print_json, waiting::waiting},
     verbs::client::{Client, ConnectArgs, Failure, print},
@@ -41,10 +42,10 @@ pub(crate) struct StopArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct DrainArgs {
-    /// Fail if the node could not hand over everything; it ends in any case; this is the default
+    /// Refuse to end the last copy of shared values, and fail if the node could not hand over everything; this is the default
     #[arg(long)]
     strict: bool,
-    /// Succeed although the node could not hand over everything
+    /// End the node although it has the last copy of shared values, and succeed although it could not hand over everything
     #[arg(long, conflicts_with = "strict")]
     pub(super) force: bool,
     #[command(flatten)]
@@ -61,6 +62,9 @@ pub(super) enum End {
 pub(super) async fn run(args: StopArgs, end: End) -> Result<(), Failure> {
     let json = args.connect.json;
     let client = Client::new(args.connect)?;
+    if let End::Drain { is_strict: true } = end {
+        last_copy::check_end_of(&client).await?;
+    }
     let (method, doing) = match end {
         End::Drain { .. } => ("drain", "drains"),
         End::Stop => ("stop", "stops"),

@@ -1,8 +1,8 @@
 //! `chinwag pub`, `sub` and `topics`: the messages of a topic, and who is present in it.
 
-use std::io::{self, BufRead as _, Read as _};
+use std::io::{self, BufRead, BufReader, Read as _};
 
-use chinwag::{Call, Gid, Limits, Value, WhenSlow};
+use chinwag::{Call, Gid, Limits, Performed, Value, WhenSlow};
 use clap::Args;
 
 use super::{
@@ -18,6 +18,9 @@ use crate::{
         client::{Client, ConnectArgs, Failure},
     },
 };
+
+/// How much of standard input `--lines` reads at a time: what a pipe holds.
+const BATCH_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -89,30 +92,105 @@ pub(super) async fn list(TopicsArgs { gid, connect }: TopicsArgs) -> Result<(), 
 
 pub(super) async fn publish(PubArgs { gid, topic, message, lines, connect }: PubArgs) -> Result<(), Failure> {
     let client = Client::new(connect)?;
-    let publish =
-        |message| client.call(Call::new(gid.clone(), "topics", "publish", vec![topic.as_str().into(), message]));
+    let publisher = Publisher { client, gid, topic };
     match message.as_deref() {
-        Some(message) if !lines => return publish(data(message)?).await.map(drop),
-        None | Some("-") => {}
-        Some(_) => return Err(Failure::Misuse("--lines reads standard input; leave out the message".to_owned())),
+        Some(message) if !lines => publisher.call("publish", data(message)?).await.map(drop),
+        None | Some("-") => publisher.publish_lines().await,
+        Some(_) => Err(Failure::Misuse("--lines reads standard input; leave out the message".to_owned())),
     }
-    let mut has_noted = false;
-    for number in 1_u64.. {
-        let mut bytes = Vec::new();
-        let most = Limits::default().bytes;
-        let read = io::stdin().lock().take(most as u64 + 1).read_until(b'\n', &mut bytes);
-        match read.map_err(|why| format!("cannot read line {number} of standard input: {why}"))? {
-            0 => break,
-            length if length > most => return Err(format!("line {number} has more than {most} bytes").into()),
-            _ => {}
+}
+
+struct Publisher {
+    client: Client,
+    gid: Gid,
+    topic: String,
+}
+
+impl Publisher {
+    async fn call(&self, method: &str, argument: Value) -> Result<Value, Failure> {
+        let call = Call::new(self.gid.clone(), "topics", method, vec![self.topic.as_str().into(), argument]);
+        Ok(self.client.call(call).await?.into_value())
+    }
+
+    /// Publishes the lines that have come together in one call, and waits for no further line.
+    async fn publish_lines(&self) -> Result<(), Failure> {
+        let mut input = BufReader::with_capacity(BATCH_BYTES, io::stdin());
+        let mut has_noted = false;
+        let mut published = 0;
+        loop {
+            let mut batch = Vec::new();
+            let end = loop {
+                match read_message(&mut input, &mut has_noted) {
+                    Ok(Some(message)) => batch.push(message),
+                    end => break Some(end),
+                }
+                if !input.buffer().contains(&b'\n') {
+                    break None;
+                }
+            };
+            self.publish_all(&batch, &mut published).await?;
+            match end {
+                None => {}
+                Some(Ok(_)) => return Ok(()),
+                Some(Err(why)) => {
+                    note_failure(published, 1);
+                    return Err(why.into());
+                }
+            }
         }
-        let published = match message_of(&bytes, &mut has_noted) {
-            Ok(message) => publish(message).await,
-            Err(why) => Err(why.into()),
-        };
-        published.inspect_err(|_| note(&format!("line {number} has failed, and all earlier ones are published")))?;
     }
-    Ok(())
+
+    /// Publishes messages in their order, and counts them.
+    async fn publish_all(&self, mut messages: &[Value], published: &mut usize) -> Result<(), Failure> {
+        // a message that is at a limit by itself exceeds it in a list
+        let mut one_by_one = false;
+        while let Some(first) = messages.first() {
+            let count = if one_by_one || messages.len() == 1 {
+                self.call("publish", first.clone()).await.inspect_err(|_| note_failure(*published, 1))?;
+                1
+            } else {
+                let arguments = vec![self.topic.as_str().into(), messages.to_vec().into()];
+                let call = Call::new(self.gid.clone(), "topics", "publishEach", arguments);
+                match self.client.try_call(call, self.client.timeout).await {
+                    Ok(count) => count.into_value().deserialize::<usize>().unwrap_or(0).min(messages.len()),
+                    Err(why) if why.performed() == Performed::No => 0,
+                    Err(why) => {
+                        note_failure(*published, messages.len());
+                        return Err(self.client.failure(&why).await);
+                    }
+                }
+            };
+            one_by_one |= count == 0;
+            *published += count;
+            messages = &messages[count..];
+        }
+        Ok(())
+    }
+}
+
+/// Says which lines a failed call had, after so many published ones.
+fn note_failure(published: usize, count: usize) {
+    let first = published + 1;
+    if count == 1 {
+        note(&format_args!("line {first} has failed, and all earlier ones are published"));
+    } else {
+        note(&format_args!(
+            "the lines before line {first} are published, and perhaps some up to line {}",
+            published + count
+        ));
+    }
+}
+
+/// Reads the next line as a message.
+fn read_message(input: &mut impl BufRead, has_noted: &mut bool) -> Result<Option<Value>, String> {
+    let mut bytes = Vec::new();
+    let most = Limits::default().bytes;
+    let read = input.take(most as u64 + 1).read_until(b'\n', &mut bytes);
+    match read.map_err(|why| format!("cannot read standard input: {why}"))? {
+        0 => Ok(None),
+        length if length > most => Err(format!("the line has more than {most} bytes")),
+        _ => message_of(&bytes, has_noted).map(Some),
+    }
 }
 
 /// Reads a line of `--lines`. Only the first number that changes its spelling gets a note.

@@ -6,6 +6,7 @@ use super::{
     entry::{self, Change, Entries, StateEntry},
     file::FileError,
     gossip::{self, GossipMemory},
+    timers::{self, Timers},
 };
 use crate::{
     call::Rights,
@@ -89,6 +90,8 @@ pub struct Memory {
     pub tags: BTreeMap<String, Value>,
     /// The services that were put permanently.
     pub services: Vec<Service>,
+    /// The timers that were set permanently.
+    pub timers: Timers,
     /// What the node has seen of the gossip in each group.
     pub gossip: GossipMemory,
 }
@@ -113,6 +116,7 @@ impl Memory {
         }
         memory.groups.sort_by_key(|(config, _)| !config.gid.is_all());
         memory.former_life = memory.life;
+        memory.timers = timers::read(entries)?;
         memory.gossip = GossipMemory::read(entries)?;
         Ok(memory)
     }

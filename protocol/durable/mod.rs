@@ -38,6 +38,7 @@ mod recorder;
 mod rumors;
 #[cfg(test)]
 mod tests;
+mod timers;
 mod values;
 
 pub use departures::{GoneMember, StoredDepartures};
@@ -47,4 +48,5 @@ pub use gossip::GossipMemory;
 pub use memory::{Memory, RESERVED_LIVES, Service, read_first_life, read_rosters};
 pub use recorder::Recorder;
 pub use rumors::{LeftRumor, Purpose, read_rumors};
+pub use timers::{Timer, Timers};
 pub use values::{read_eras, read_values};

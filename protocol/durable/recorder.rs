@@ -12,6 +12,7 @@ use super::{
     gossip::GossipLog,
     memory::{Memory, RESERVED_LIVES, Service},
     rumors::{self, LeftRumor},
+    timers::{self, Timers},
     values,
 };
 use crate::{
@@ -276,6 +277,13 @@ impl Recorder {
                 self.remove(entry::rights_key(&key));
                 self.remove(key);
             }
+        }
+    }
+
+    /// Records all permanent timers, in place of those that there were.
+    pub fn timers(&mut self, timers: &Timers) {
+        for change in timers::changes(timers) {
+            self.take_in(change);
         }
     }
 

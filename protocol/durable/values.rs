@@ -2,7 +2,7 @@
 //!
 //! | key | value |
 //! |---|---|
-//! | `value/GID/["NAME",{"key":"KEY"}]`, `value/GID/["NAME",{"writer":WRITER}]` | the writer, the number, the stamp, the packed value in Base64, and the writer's era if that is known |
+//! | `value/GID/["NAME",{"key":"KEY"}]`, `value/GID/["NAME",{"writer":SHARE}]`, `value/GID/["NAME",{"removal":SHARE}]` | the writer, the number, the stamp, the packed value in Base64, and the writer's era if that is known |
 //! | `writer/GID/WRITER` | `FIRST-LAST` for each range of the seen numbers |
 
 use std::collections::BTreeMap;

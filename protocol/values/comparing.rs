@@ -291,7 +291,8 @@ impl Comparison {
         for dead in dead {
             let Some(bucket) = self.buckets.pop_front() else { break };
             if !dead.is_empty() {
-                replica.drop_if(Some(bucket), |entry, _| dead.binary_search(&entry.dot).is_ok());
+                replica
+                    .drop_all(replica.keys_where(Some(bucket), |_, entry, _| dead.binary_search(&entry.dot).is_ok()));
             }
         }
         Ok(())

@@ -17,7 +17,7 @@
 //!
 //! Of two writes to a key, the one with the later stamp wins. A stamp is the time of day, and later than that of the entry which the write
 //! replaces on its node. A wrong clock therefore affects only the keys that it writes.
-//! A counter has one entry for each writer, with the sum of what that has added.
+//! A counter has one entry for each writer, its [`Share`].
 //!
 //! A deletion of the group clears the replicas that hear of it, and with them the seen dots. A member that was away would bring its entries
 //! back. So each entry names the [era](crate::group::Era) of its writer, and a replica drops those from before the last deletion.
@@ -27,6 +27,7 @@
 //! each counter that it has added to.
 
 mod comparing;
+mod counters;
 mod replica;
 mod schedule;
 mod search;
@@ -37,6 +38,7 @@ mod wire;
 
 pub use self::{
     comparing::{Answer, Comparison, Question, Step},
+    counters::Share,
     replica::{
         Entry, Key, Listed, MOST_BYTES, MOST_KEY_BYTES, MOST_VALUE_BYTES, Replica, Saved, Slot, Unsaved, ValueFigures,
         ValueWrite,

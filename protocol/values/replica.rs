@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::seen::{Dot, Seen};
 use crate::{
     allowance::Allowance,
-    call::{CallError, ErrorKind},
+    call::CallError,
     envelope::{bytes_of, check_length},
     group::Era,
     packed::Packed,
@@ -35,6 +35,12 @@ pub const MOST_BYTES: usize = 64 << 20;
 /// What an entry or a writer is charged beside its texts: about its size in memory.
 const ENTRY_BYTES: usize = 128;
 
+/// The part of a replica's room up to which it keeps the removals of counters for members that have failed. A guess.
+const ROOM_FOR_ABSENT: usize = 8;
+
+/// The most bytes of a packed `i64`.
+const AMOUNT_BYTES: usize = 9;
+
 /// How many of the largest maps and counters a refusal names.
 const MAX_NAMES_IN_REFUSAL: usize = 3;
 
@@ -47,8 +53,11 @@ pub(super) const WIDTH: usize = 64;
 pub enum Slot {
     /// A key of a map.
     Key(Text),
-    /// What a writer has added to a counter.
-    Writer(u64),
+    /// What a process has added to a counter, under the id of that [share](super::Share).
+    #[serde(rename = "writer")]
+    Share(u64),
+    /// What was removed of such a share.
+    Removal(u64),
 }
 
 /// The name of a map or a counter, and a place in it.
@@ -59,7 +68,7 @@ impl Key {
     /// Checks that the key and a value of `value_bytes` bytes are not too long to be written.
     ///
     /// # Errors
-    /// [`ErrorKind::BadArgument`], which says what is too long.
+    /// [`BadArgument`](crate::call::ErrorKind::BadArgument), which says what is too long.
     pub fn check_sizes(&self, value_bytes: usize) -> Result<(), CallError> {
         if let Slot::Key(key) = &self.1 {
             check_length("the key", key.len(), MOST_KEY_BYTES)?;
@@ -68,8 +77,14 @@ impl Key {
         check_length("the value", value_bytes, MOST_VALUE_BYTES)
     }
 
+    /// Returns the key of the share, if this is that of its removal.
+    fn removed_share(&self) -> Option<Key> {
+        let Slot::Removal(id) = self.1 else { return None };
+        Some(Key(self.0.clone(), Slot::Share(id)))
+    }
+
     /// The entries of a counter share a bucket, so that it is read in one place.
-    fn bucket(&self) -> u16 {
+    pub(super) fn bucket(&self) -> u16 {
         let slot = if let Slot::Key(key) = &self.1 { hash_bytes(key.as_bytes()) } else { 0 };
         (mix(hash_bytes(self.0.as_bytes()).wrapping_add(slot)) % (WIDTH * WIDTH) as u64) as u16
     }
@@ -92,6 +107,10 @@ impl Entry {
         Some(&self.value).filter(|value| !value.bytes().is_empty())
     }
 
+    fn is_removal(&self, Key(_, slot): &Key) -> bool {
+        self.live().is_none() || matches!(slot, Slot::Removal(_))
+    }
+
     pub(super) fn bytes(&self, Key(name, slot): &Key) -> usize {
         ENTRY_BYTES + name.len() + self.value.bytes().len() + if let Slot::Key(key) = slot { key.len() } else { 0 }
     }
@@ -111,13 +130,6 @@ pub(super) struct EntryMetadata {
     pub came: Duration,
     /// When the [`Era`] of its writer began, or 0 if that is not known.
     pub era: UnixMicros,
-}
-
-impl EntryMetadata {
-    /// Returns whether the entry was written before the group was deleted.
-    fn is_before(self, deleted: UnixMicros) -> bool {
-        !self.era.is_zero() && self.era < deleted
-    }
 }
 
 /// What a replica has on the disk.
@@ -192,6 +204,10 @@ pub struct Replica {
     pub(super) buckets: BTreeMap<u16, Bucket>,
     /// Contains the dot of every entry.
     pub(super) seen: Seen,
+    /// The id of the share that this writer adds to, for each counter in which it has one.
+    pub(super) own_shares: BTreeMap<Text, u64>,
+    /// When a member was last known to have failed.
+    last_absence: Duration,
     /// The watchers of each map, by their ids.
     watchers: BTreeMap<Text, BTreeMap<u64, Watcher<Text, Packed>>>,
     last_id: u64,
@@ -219,6 +235,8 @@ impl Replica {
             dropped: BTreeMap::new(),
             buckets: Default::default(),
             seen,
+            own_shares: BTreeMap::new(),
+            last_absence: Duration::ZERO,
             watchers: Default::default(),
             last_id: 0,
             woken: Default::default(),
@@ -256,7 +274,7 @@ impl Replica {
 
     /// Drops everything, because the group was deleted, and goes on as another writer.
     pub fn clear(&mut self, writer: u64) {
-        self.drop_if(None, |_, _| true);
+        self.drop_all(self.keys_where(None, |_, _, _| true));
         self.dropped.clear();
         self.writer = writer;
         self.written = 0;
@@ -278,8 +296,13 @@ impl Replica {
     /// Makes further writes belong to an era, and drops what was written before its deletion. Other members may not have seen that.
     pub fn set_era(&mut self, era: Era) {
         if std::mem::replace(&mut self.era, era).deleted < era.deleted {
-            self.drop_if(None, |_, arrival| arrival.is_before(UnixMicros::new(era.deleted)));
+            self.drop_all(self.keys_where(None, |_, _, metadata| self.is_before_deletion(metadata.era)));
         }
+    }
+
+    /// Returns whether an era began before the group was deleted.
+    pub(super) fn is_before_deletion(&self, era: UnixMicros) -> bool {
+        !era.is_zero() && era.get() < self.era.deleted
     }
 
     /// Returns when the era began in which the entry with a key was written, in microseconds since 1970, or 0 if that is not known.
@@ -329,10 +352,10 @@ impl Replica {
 
     /// Returns the entries of a map, in the order of their keys.
     pub fn entries(&self, map: &Text) -> Vec<(Text, Packed)> {
-        let keys = Key(map.clone(), Slot::Key(Text::default()))..Key(map.clone(), Slot::Writer(0));
+        let keys = Key(map.clone(), Slot::Key(Text::default()))..Key(map.clone(), Slot::Share(0));
         let read = |(Key(_, slot), (entry, _)): (&Key, &(Entry, EntryMetadata))| match slot {
             Slot::Key(key) => Some((key.clone(), entry.live()?.clone())),
-            Slot::Writer(_) => None,
+            Slot::Share(_) | Slot::Removal(_) => None,
         };
         let mut entries: Vec<_> =
             self.buckets.values().flat_map(|bucket| bucket.entries.range(keys.clone())).filter_map(read).collect();
@@ -364,31 +387,18 @@ impl Replica {
         });
         entries.filter_map(move |(key, (entry, _))| match key.1 {
             Slot::Key(_) => Some((key.clone(), Some(entry.live()?))),
-            Slot::Writer(_) => {
+            Slot::Share(_) => {
                 entry.live()?;
-                (counter.replace(&key.0) != Some(&key.0)).then(|| (Key(key.0.clone(), Slot::Writer(u64::MAX)), None))
+                (counter.replace(&key.0) != Some(&key.0)).then(|| (Key(key.0.clone(), Slot::Share(u64::MAX)), None))
             }
+            Slot::Removal(_) => None,
         })
-    }
-
-    /// Iterates over what each writer has added to a counter.
-    pub fn shares(&self, counter: &Text) -> impl Iterator<Item = (&Key, i64)> + use<'_> {
-        let first = Key(counter.clone(), Slot::Writer(0));
-        let last = Key(counter.clone(), Slot::Writer(u64::MAX));
-        let entries = self.buckets.get(&first.bucket()).map(|bucket| bucket.entries.range(first..=last));
-        entries.into_iter().flatten().filter_map(|(key, (entry, _))| Some((key, entry.live()?.read().ok()?)))
-    }
-
-    /// Returns the sum of a counter, or the nearest number that an `i64` holds.
-    pub fn count(&self, counter: &Text) -> i64 {
-        let sum: i128 = self.shares(counter).map(|(_, share)| i128::from(share)).sum();
-        sum.clamp(i64::MIN.into(), i64::MAX.into()) as i64
     }
 
     /// Sets or removes a key. `time_of_day` is in microseconds since 1970. Returns the write, for the other members.
     ///
     /// # Errors
-    /// [`ErrorKind::BadArgument`] if a part is too long, and [`CallError::over_limit`] past [`MOST_BYTES`]. Nothing has changed then.
+    /// [`BadArgument`](crate::call::ErrorKind::BadArgument) if a part is too long, and [`CallError::over_limit`] past [`MOST_BYTES`]. Nothing has changed then.
     pub fn set(
         &mut self,
         now: Duration,
@@ -396,68 +406,58 @@ impl Replica {
         map: &Text,
         key: Text,
         value: Option<Packed>,
-    ) -> Result<(Key, Entry), CallError> {
-        let key = Key(map.clone(), Slot::Key(key));
-        match value {
-            Some(value) => self.write(now, UnixMicros::new(time_of_day), key, value),
-            None => self.remove(now, time_of_day, key),
-        }
+    ) -> Result<ValueWrite, CallError> {
+        let value = value.unwrap_or_else(|| bytes::Bytes::new().into());
+        self.write(now, UnixMicros::new(time_of_day), Key(map.clone(), Slot::Key(key)), value)
     }
 
-    /// Adds to a counter. `time_of_day` is in microseconds since 1970. Returns the write, for the other members.
-    ///
-    /// # Errors
-    /// As [`set`](Replica::set), and [`ErrorKind::BadArgument`] if the sum would not fit into an `i64`.
-    pub fn add(
-        &mut self,
-        now: Duration,
-        time_of_day: u64,
-        counter: &Text,
-        amount: i64,
-    ) -> Result<(Key, Entry), CallError> {
-        let key = Key(counter.clone(), Slot::Writer(self.writer));
-        let own = self.entry(&key).and_then(|entry| entry.value.read::<i64>().ok()).unwrap_or(0);
-        let overflows =
-            || CallError::new(ErrorKind::BadArgument, format!("adding {amount} would overflow the counter {counter}"));
-        let own = self.count(counter).checked_add(amount).and(own.checked_add(amount)).ok_or_else(overflows)?;
-        self.write(now, UnixMicros::new(time_of_day), key, Packed::new(&own)?)
+    pub(super) fn next_dot(&self) -> Dot {
+        Dot { writer: self.writer, number: self.written + 1 }
     }
 
-    /// Removes a key of a map, or one of the [shares](Replica::shares) of a counter. `time_of_day` is in microseconds since
-    /// 1970. Returns the write, for the other members.
-    ///
-    /// # Errors
-    /// As [`set`](Replica::set).
-    pub fn remove(&mut self, now: Duration, time_of_day: u64, key: Key) -> Result<(Key, Entry), CallError> {
-        self.write(now, UnixMicros::new(time_of_day), key, bytes::Bytes::new().into())
-    }
-
-    fn write(
+    /// Makes a write that replaces the entry of a key.
+    pub(super) fn write(
         &mut self,
         now: Duration,
         time_of_day: UnixMicros,
         key: Key,
         value: Packed,
-    ) -> Result<(Key, Entry), CallError> {
+    ) -> Result<ValueWrite, CallError> {
         key.check_sizes(value.bytes().len())?;
-        let dot = Dot { writer: self.writer, number: self.written + 1 };
-        let entry = Entry { dot, stamp: time_of_day.get().max(self.earliest_stamp(now, &key)), value };
+        let entry = Entry { dot: self.next_dot(), stamp: time_of_day.get().max(self.earliest_stamp(now, &key)), value };
         if self.entry(&key).is_some_and(|held| (held.stamp, held.dot) >= (entry.stamp, entry.dot)) {
             let why = "a faulty member has given this key the highest possible time, so no write can replace it; use another key";
             return Err(CallError::limit_exceeded(why));
         }
-        if let Err(mut why) = self.check_room(&key, &entry, 0) {
-            why.message += &self.advice(now);
-            return Err(why);
-        }
-        self.written = dot.number;
-        self.figures.writes += 1;
-        self.apply(key.clone(), entry.clone(), EntryMetadata { came: now, era: UnixMicros::new(self.era.began) });
-        Ok((key, entry))
+        self.check_room(&key, &entry, 0).map_err(|why| self.with_advice(now, why))?;
+        Ok(self.commit(now, key, entry.stamp, entry.value))
     }
 
-    /// Returns what a refusal adds: which values are the largest, and when removing them helps.
-    fn advice(&mut self, now: Duration) -> String {
+    /// Makes a write that has been checked.
+    pub(super) fn commit(&mut self, now: Duration, key: Key, stamp: u64, value: Packed) -> ValueWrite {
+        let entry = Entry { dot: self.next_dot(), stamp, value };
+        self.written = entry.dot.number;
+        self.figures.writes += 1;
+        self.apply(key.clone(), entry.clone(), EntryMetadata { came: now, era: UnixMicros::new(self.era.began) });
+        ValueWrite { key, entry, era: self.era.began }
+    }
+
+    /// Checks that there is room for so many further entries of a counter.
+    pub(super) fn check_room_for_shares(
+        &mut self,
+        now: Duration,
+        counter: &Text,
+        count: usize,
+    ) -> Result<(), CallError> {
+        if count == 0 {
+            return Ok(());
+        }
+        let added = count * (ENTRY_BYTES + counter.len() + AMOUNT_BYTES);
+        self.check_room_for(added, 0).map_err(|why| self.with_advice(now, why))
+    }
+
+    /// Adds to a refusal which values are the largest, and when removing them helps.
+    fn with_advice(&mut self, now: Duration, mut refusal: CallError) -> CallError {
         self.largest.take_if(|(since, _)| now >= *since + Duration::from_secs(1));
         let (_, largest) = self.largest.get_or_insert_with(|| {
             let mut sizes = Vec::from_iter(&self.sizes);
@@ -471,10 +471,11 @@ impl Replica {
         });
         let time = self.removal_time.map_or_else(String::new, |time| format!(" after {} s", time.as_secs()));
         let removals = self.figures.removals;
-        format!(
+        refusal.message += &format!(
             "{largest}. A removal frees the value at once, and the name, the key and {ENTRY_BYTES} bytes{time} (--retained-age); \
              {removals} removals are waiting for that"
-        )
+        );
+        refusal
     }
 
     /// Returns the earliest stamp that replaces the entry of a key. If that is ahead of the clock, writes that do not see each other are still
@@ -489,6 +490,20 @@ impl Replica {
 
     fn check_room(&self, key: &Key, entry: &Entry, excess: usize) -> Result<(), CallError> {
         let added = entry.bytes(key);
+        let is_no_larger = self.entry(key).is_some_and(|replaced| replaced.bytes(key) >= added);
+        // the removal of a share takes the room of that share
+        if is_no_larger || self.has_share_of(key) {
+            return Ok(());
+        }
+        self.check_room_for(added, excess)
+    }
+
+    /// Returns whether the replica holds the share that the key of a removal names.
+    fn has_share_of(&self, key: &Key) -> bool {
+        key.removed_share().is_some_and(|share| self.entry(&share).is_some_and(|entry| entry.live().is_some()))
+    }
+
+    fn check_room_for(&self, added: usize, excess: usize) -> Result<(), CallError> {
         let bounds = [
             ("the group", self.bytes(), MOST_BYTES, "remove some keys or counters"),
             (
@@ -499,13 +514,13 @@ impl Replica {
             ),
         ];
         match bounds.into_iter().find(|(_, held, most, _)| held + added > most.saturating_add(excess)) {
-            Some((of, held, most, remedy)) if self.entry(key).is_none_or(|replaced| replaced.bytes(key) < added) => {
+            Some((of, held, most, remedy)) => {
                 let most = most + excess;
                 Err(CallError::over_limit(format!(
                     "the values of {of} take {held} of {most} bytes, and this one needs {added}; {remedy}"
                 )))
             }
-            _ => Ok(()),
+            None => Ok(()),
         }
     }
 
@@ -518,7 +533,7 @@ impl Replica {
             return Ok(false);
         }
         let arrival = EntryMetadata { came: now, era: UnixMicros::new(era) };
-        if arrival.is_before(UnixMicros::new(self.era.deleted)) {
+        if self.is_before_deletion(arrival.era) {
             self.see_range(entry.dot.writer, entry.dot.number, entry.dot.number);
             return Ok(false);
         }
@@ -529,9 +544,16 @@ impl Replica {
 
     fn apply(&mut self, key: Key, entry: Entry, arrival: EntryMetadata) {
         self.see_range(entry.dot.writer, entry.dot.number, entry.dot.number);
-        if self.entry(&key).is_none_or(|held| (held.stamp, held.dot) < (entry.stamp, entry.dot)) {
-            self.replace(key, Some((entry, arrival)));
+        let is_replaced = self.entry(&key).is_some_and(|held| (held.stamp, held.dot) >= (entry.stamp, entry.dot));
+        if is_replaced || self.is_removed(&key, entry.stamp) {
+            return;
         }
+        if let Some(share) = key.removed_share()
+            && self.entry(&share).is_some_and(|held| held.stamp <= entry.stamp)
+        {
+            self.replace(share, None);
+        }
+        self.replace(key, Some((entry, arrival)));
     }
 
     pub(super) fn see(&mut self, seen: &Seen) {
@@ -561,6 +583,9 @@ impl Replica {
         if let Some(unsaved) = &mut self.unsaved {
             unsaved.keys.insert(key.clone());
         }
+        if entry.is_none() && self.own_shares.get(&key.0).is_some_and(|id| key.1 == Slot::Share(*id)) {
+            self.own_shares.remove(&key.0);
+        }
         let index = key.bucket();
         let figures = &mut self.figures;
         let bucket = self.buckets.entry(index).or_default();
@@ -570,10 +595,10 @@ impl Replica {
         {
             bucket.hash ^= entry.dot.hash();
             figures.bytes = figures.bytes.saturating_add_signed(sign * entry.bytes(&key) as i64);
-            let count = if entry.live().is_some() { &mut figures.entries } else { &mut figures.removals };
+            let count = if entry.is_removal(&key) { &mut figures.removals } else { &mut figures.entries };
             *count = count.saturating_add_signed(sign);
-            if entry.live().is_some() {
-                let name = (key.0.clone(), matches!(key.1, Slot::Writer(_)));
+            if !entry.is_removal(&key) {
+                let name = (key.0.clone(), matches!(key.1, Slot::Share(_)));
                 let (entries, bytes) = self.sizes.entry(name.clone()).or_default();
                 *entries = entries.saturating_add_signed(sign);
                 *bytes = bytes.saturating_add_signed(sign * entry.bytes(&key) as i64);
@@ -589,27 +614,50 @@ impl Replica {
         }
     }
 
-    /// Drops entries of one bucket, or of all. Their dots stay seen.
-    pub(super) fn drop_if(&mut self, bucket: Option<u16>, is_dead: impl Fn(&Entry, EntryMetadata) -> bool) {
+    /// Returns the keys of some entries of one bucket, or of all.
+    pub(super) fn keys_where(
+        &self,
+        bucket: Option<u16>,
+        is_meant: impl Fn(&Key, &Entry, EntryMetadata) -> bool,
+    ) -> Vec<Key> {
         let buckets = self.buckets.range(bucket.unwrap_or(0)..=bucket.unwrap_or(u16::MAX));
-        let dead =
-            buckets.flat_map(|(_, bucket)| &bucket.entries).filter(|(_, (entry, arrival))| is_dead(entry, *arrival));
-        for (key, stamp) in dead.map(|(key, (entry, _))| (key.clone(), entry.stamp)).collect::<Vec<_>>() {
+        let entries = buckets.flat_map(|(_, bucket)| &bucket.entries);
+        entries.filter(|(key, (entry, metadata))| is_meant(key, entry, *metadata)).map(|(key, _)| key.clone()).collect()
+    }
+
+    /// Drops entries. Their dots stay seen.
+    pub(super) fn drop_all(&mut self, keys: Vec<Key>) {
+        for key in keys {
+            let stamp = self.entry(&key).map_or(0, |entry| entry.stamp);
             self.dropped.entry(key.bucket()).and_modify(|latest| *latest = stamp.max(*latest)).or_insert(stamp);
             self.replace(key, None);
         }
     }
 
+    /// Notes that a member has failed and is not forgotten. It may hold a later total of a share than the one that was removed.
+    pub fn note_absence(&mut self, now: Duration) {
+        self.last_absence = now;
+    }
+
     /// Drops the removals that came this long ago. Until then, a removal also wins over earlier writes that its replica had not seen.
     ///
-    /// It keeps those whose stamps are ahead of the time of day, so that a wrong stamp raises those of no other key. `time_of_day` is in
-    /// microseconds since 1970.
+    /// That of a share stays as long as the share does. It also stays for as long after the last [absence](Replica::note_absence), unless
+    /// removals take much of the room. Those whose stamps are ahead of the time of day stay, so that a wrong stamp raises those of no
+    /// other key. `time_of_day` is in microseconds since 1970.
     pub fn forget_removals(&mut self, now: Duration, age: Duration, time_of_day: u64) {
-        if self.figures.removals > 0 {
-            self.drop_if(None, |entry, arrival| {
-                entry.live().is_none() && now.saturating_sub(arrival.came) >= age && entry.stamp <= time_of_day
-            });
+        if self.figures.removals == 0 {
+            return;
         }
+        let live: u64 = self.sizes.values().map(|(_, bytes)| bytes).sum();
+        let has_room = (self.figures.bytes - live) as usize <= MOST_BYTES.min(self.of_node.most()) / ROOM_FOR_ABSENT;
+        let expired = self.keys_where(None, |key, entry, EntryMetadata { came, .. }| {
+            let since = if has_room && matches!(key.1, Slot::Removal(_)) { came.max(self.last_absence) } else { came };
+            entry.is_removal(key)
+                && now.saturating_sub(since) >= age
+                && entry.stamp <= time_of_day
+                && !self.has_share_of(key)
+        });
+        self.drop_all(expired);
     }
 
     /// Adds a watcher of a map, which first learns the entries that there are. Returns its id.

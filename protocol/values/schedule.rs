@@ -225,7 +225,7 @@ impl Schedule {
         self.hurry();
     }
 
-    /// Notes that a member waits until this replica has its values.
+    /// Notes that a member, or a node that was one, waits until this replica has its values.
     pub fn urges(&mut self, member: Nid) {
         self.urging.0 = Some(member);
     }
@@ -251,7 +251,7 @@ impl Schedule {
         let random = members.member((draw % members.len().max(1) as u64) as usize).map(|(_, member)| member.nid);
         let random = random.filter(|nid| nid != me).or(self.successor);
         let urging = if self.urging.1 <= now { self.urging.0.take_if(|member| is_free(member)) } else { None };
-        let peer = match (urging.filter(|member| members.contains(member)), &mut self.search) {
+        let peer = match (urging, &mut self.search) {
             (Some(member), _) => {
                 self.urging.1 = now + CATCH_UP_PAUSE;
                 Some(member)

@@ -37,6 +37,11 @@ impl Seen {
         Seen(BTreeMap::from([(writer, Ranges::from([(number, number)]))]))
     }
 
+    /// Adds a dot.
+    pub fn add(&mut self, Dot { writer, number }: Dot) {
+        self.insert(writer, number, number);
+    }
+
     /// Returns the dot of a set that has only one.
     pub fn single(&self) -> Option<Dot> {
         let (&writer, ranges) = self.0.first_key_value()?;

@@ -14,13 +14,15 @@ use crate::{
     value::Text,
 };
 
+mod counters;
+
 const NOW: Duration = Duration::ZERO;
 
 fn map() -> Text {
     "map".into()
 }
 
-fn set(replica: &mut Replica, time_of_day: u64, key: usize, value: Option<u64>) -> (Key, Entry) {
+fn set(replica: &mut Replica, time_of_day: u64, key: usize, value: Option<u64>) -> ValueWrite {
     replica
         .set(NOW, time_of_day, &map(), key.to_string().into(), value.map(|value| Packed::new(&value).unwrap()))
         .unwrap()
@@ -38,6 +40,14 @@ fn pull(replica: &mut Replica, peer: &Replica, questions: usize) -> usize {
         }
     }
     bytes
+}
+
+/// Saves a replica to its file, and returns the replica of the next process.
+fn restarted(replica: &mut Replica, file: &mut Entries, writer: u64) -> Replica {
+    let mut recorder = Recorder::new(&Memory::default());
+    recorder.values(&Gid::all(), replica);
+    durable::apply(&recorder.take(), file);
+    Replica::new(writer, Some(durable::read_values(file).unwrap().remove(&Gid::all()).unwrap_or_default()))
 }
 
 #[test]
@@ -78,8 +88,7 @@ fn a_deletion_drops_the_writes_of_earlier_eras_and_no_others() {
 #[test]
 fn a_write_that_cannot_replace_the_highest_stamp_fails() {
     let [mut faulty, mut member] = [2, 1].map(|writer| Replica::new(writer, None));
-    let (key, entry) = set(&mut faulty, u64::MAX, 0, Some(1));
-    member.merge(NOW, ValueWrite { key, entry, era: 0 }).unwrap();
+    member.merge(NOW, set(&mut faulty, u64::MAX, 0, Some(1))).unwrap();
     assert!(member.set(NOW, 5, &map(), "0".into(), None).is_err());
     set(&mut member, 5, 1, Some(2));
 }
@@ -102,11 +111,11 @@ fn a_wrong_stamp_raises_no_other_key_and_later_writes_to_its_own_key_still_win()
     for replica in [&mut one, &mut other] {
         assert!(pull(replica, &fast, 9) > 0);
     }
-    assert_eq!(set(&mut one, SECOND, 1, Some(1)).1.stamp, SECOND);
+    assert_eq!(set(&mut one, SECOND, 1, Some(1)).entry.stamp, SECOND);
 
     let write = |replica: &mut Replica, seconds: u64| {
         let value = Some(Packed::new(&seconds).unwrap());
-        replica.set(Duration::from_secs(seconds), seconds * SECOND, &map(), "0".into(), value).unwrap().1.stamp
+        replica.set(Duration::from_secs(seconds), seconds * SECOND, &map(), "0".into(), value).unwrap().entry.stamp
     };
     // the two do not see each other, and the earlier one writes more often
     let earlier = [1, 2, 3].map(|seconds| write(&mut one, seconds));
@@ -180,7 +189,7 @@ fn a_node_that_has_lost_all_members_before_any_answered_has_not_caught_up() {
 #[test]
 fn the_answer_to_everything_covers_the_writes_that_the_peer_has_pulled() {
     let [mut one, mut other] = [1, 2].map(|writer| Replica::new(writer, None));
-    let first = Seen::of(set(&mut one, 1, 0, Some(0)).1.dot);
+    let first = Seen::of(set(&mut one, 1, 0, Some(0)).entry.dot);
     assert!(!other.answer(Question::everything()).covers(&first));
     pull(&mut other, &one, 9);
     set(&mut one, 2, 1, Some(0));
@@ -268,9 +277,9 @@ proptest! {
             match event {
                 ReplicaEvent::Set(key, exists) => {
                     replaced.extend(replicas[node].get(&map(), &key.to_string().into()).cloned());
-                    let (slot, entry) = set(&mut replicas[node], time_of_day, key, exists.then_some(step));
-                    rumors.push((slot, entry.clone()));
-                    let written = (entry.stamp, entry.dot, exists.then_some(step));
+                    let write = set(&mut replicas[node], time_of_day, key, exists.then_some(step));
+                    let written = (write.entry.stamp, write.entry.dot, exists.then_some(step));
+                    rumors.push(write);
                     latest.entry(key).and_modify(|last| *last = written.max(*last)).or_insert(written);
                 }
                 ReplicaEvent::Add(amount) => {
@@ -278,8 +287,8 @@ proptest! {
                     rumors.push(replicas[node].add(NOW, time_of_day, &map(), amount.into()).unwrap());
                 }
                 ReplicaEvent::Rumor(which) => {
-                    if let Some((key, entry)) = rumors.get(which % rumors.len().max(1)).cloned() {
-                        replicas[node].merge(NOW, ValueWrite { key, entry, era: 0 }).unwrap();
+                    if let Some(write) = rumors.get(which % rumors.len().max(1)).cloned() {
+                        replicas[node].merge(NOW, write).unwrap();
                     }
                 }
                 ReplicaEvent::Pull(peer, questions) => {
@@ -291,11 +300,7 @@ proptest! {
                     has_forgotten = true;
                 }
                 ReplicaEvent::Restart => {
-                    let mut recorder = Recorder::new(&Memory::default());
-                    recorder.values(&Gid::all(), &mut replicas[node]);
-                    durable::apply(&recorder.take(), &mut files[node]);
-                    let saved = durable::read_values(&files[node]).unwrap().remove(&Gid::all()).unwrap_or_default();
-                    replicas[node] = Replica::new(step, Some(saved));
+                    replicas[node] = restarted(&mut replicas[node], &mut files[node], step);
                 }
             }
         }

@@ -1,5 +1,7 @@
 //! Checks of topics, presence and shared values.
 
+use chinwag_actors::sharing::{Map, MapChange};
+use futures_util::FutureExt as _;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::future::CheckFuture;
@@ -126,6 +128,17 @@ pub(super) fn wrong_presence<'a>(net: &'a Net, history: &'a History) -> CheckFut
     })
 }
 
+/// Returns what a node has of a map, also if it has not caught up.
+fn held_entries(map: &Map<String, u32>) -> Vec<(String, u32)> {
+    let mut changes = map.watch();
+    let mut entries = Vec::new();
+    while let Some(Some(MapChange::Set(key, value))) = changes.next().now_or_never() {
+        entries.push((key, value));
+    }
+    entries.sort();
+    entries
+}
+
 pub(super) fn diverged_values<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     Box::pin(async move {
         let views = views(net).await;
@@ -135,7 +148,7 @@ pub(super) fn diverged_values<'a>(net: &'a Net, history: &'a History) -> CheckFu
         }
         let read = |node: &usize| {
             let group = net.node(*node).group(net.group());
-            (*node, (group.map::<String, u32>("map").entries().unwrap_or_default(), group.counter("counter").get()))
+            (*node, (held_entries(&group.map("map")), group.counter("counter").get()))
         };
         let values: BTreeMap<_, _> = views.keys().map(read).collect();
         values.iter().find_map(|(node, own @ (entries, count))| {

@@ -195,6 +195,7 @@ impl Net {
         environment.incarnation = incarnation;
         // a restarted node is new in the group
         environment.founding = life == 0 && !is_seeded;
+        environment.has_lasting_address = life > 0;
         environment.clock = skew.clock();
         environment.threads = false;
         environment.launcher = self.0.has_edits.then(|| self.launcher());

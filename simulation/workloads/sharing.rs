@@ -184,7 +184,8 @@ pub(crate) async fn act(
             let value = ledger.borrow().writes + 1;
             ledger.borrow_mut().writes = value;
             ledger.borrow_mut().writers.push(process.0);
-            let read = map.get(name.as_str())?;
+            // a node that has not caught up writes all the same
+            let read = map.get(name.as_str()).unwrap_or_default();
             match what {
                 Share::Set => map.set(name, value).await?,
                 _ => map.remove(name).await?,

@@ -94,7 +94,7 @@ impl Builder {
         node.handle().set_being_built(false);
         if is_alone && !has_parts {
             // it has nothing to catch up with, unless the members of its former process have found it already
-            let _ = tokio::time::timeout(ENTRY, node.ready()).await;
+            let _ = tokio::time::timeout(ENTRY, node.handle().reaches_phase_ready()).await;
         }
         if let Some(on_start) = on_start {
             on_start(node.server());

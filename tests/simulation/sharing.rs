@@ -183,6 +183,51 @@ async fn call(node: &NodeHandle, service: &str, method: &str) -> Value {
 }
 
 #[test]
+fn a_removal_of_a_counter_keeps_only_what_a_member_adds_while_it_is_away_for_longer_than_removals_are_kept() {
+    let mut settings = Settings::default();
+    settings.retained_age = Duration::from_secs(10);
+    run(Simulation::realistic(5).settings(settings), 3, async |net| {
+        let visits = |node| town(&net, node).counter("visits");
+        visits(2).replicated().add(1_000).await.unwrap();
+        assert!(net.until(MINUTE, |_| visits(0).try_get() == Ok(1_000)).await);
+        net.partition([[2]]);
+        visits(2).add(1).await.unwrap();
+        visits(0).remove().await.unwrap();
+        net.advance(MINUTE).await;
+        net.heal();
+        assert!(net.until(2 * MINUTE, |_| (0..3).all(|node| visits(node).try_get() == Ok(1))).await);
+        visits(1).remove().await.unwrap();
+        net.advance(MINUTE).await;
+        for node in 0..3 {
+            let figures = metrics(&net.node(node)).await.values[GROUP];
+            assert_eq!((figures.entries, figures.removals), (0, 0));
+        }
+    });
+}
+
+#[test]
+fn a_restarted_first_node_takes_no_value_of_its_member_for_absent() {
+    run(Simulation::new(6).seeds([0]).latency(Latency::Constant(1)), 2, async |net| {
+        assert!(net.until_ready(1, MINUTE).await);
+        let sold = |node| town(&net, node).counter("sold");
+        sold(1).replicated().add(1_000).await.unwrap();
+        town(&net, 1).map::<String, bool>("flags").set("sale", true).await.unwrap();
+        for pause in [0, 1_030, 5_070] {
+            net.stop(0);
+            until("the node has ended", async || !net.is_up(0)).await;
+            net.advance(Duration::from_millis(pause)).await;
+            net.restart(0);
+            let flags = town(&net, 0).map::<String, bool>("flags");
+            while !flags.has_caught_up() {
+                assert!(!matches!(flags.get("sale"), Ok(None)) && flags.entries().is_err() && sold(0).try_get().is_err());
+                net.advance(Duration::from_millis(5)).await;
+            }
+            assert_eq!((flags.get("sale"), flags.get("other"), sold(0).try_get()), (Ok(Some(true)), Ok(None), Ok(1_000)));
+        }
+    });
+}
+
+#[test]
 fn services_of_an_application_keep_the_names_of_the_built_in_ones() {
     let own = Service::new("counters", |_| ()).method("get", |(), ()| "distributed");
     run(Simulation::realistic(7).distributed(own), 2, async |net| {

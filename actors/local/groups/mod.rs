@@ -20,7 +20,8 @@
 //!
 //! The sets are the views that the [rosters](chinwag_protocol::roster) compute. `put` and `del` answer once the group's services run or
 //! have ended. A node that a call adds to a group has also entered the group's gossip when the call is answered, so it runs every
-//! message that is sent after that. See `messages::Enter`.
+//! message that is sent after that. See `messages::Enter`. A node that `edit` removes answers once a member has its shared values, or
+//! after half of the call's time.
 
 pub(crate) mod arguments;
 pub(crate) mod map;
@@ -45,6 +46,7 @@ use self::{
 };
 use super::membership::PublishedMembership;
 use crate::{
+    outbound::hubs::values::until_handed_over,
     request::{Request, Response, value},
     runtime::task::outlasting,
     wiring::{
@@ -83,7 +85,8 @@ impl Groups {
         Groups { state, map, caller, membership }
     }
 
-    fn respond(&self, call: &Call) -> Result<Response, CallError> {
+    fn respond(&self, request: &Request) -> Result<Response, CallError> {
+        let call = &request.call;
         let argument = |index: usize| call.arguments.get(index).unwrap_or(&Value::Undefined);
         let clock = self.state.hybrid_clock.read().get();
         let mut method = call.method.as_str();
@@ -133,10 +136,17 @@ impl Groups {
         };
         // a comparison may have brought the same edit just before, and the answer has to wait all the same
         let enters = method != "rem" && self.state.groups.borrow().lists(&gid, &self.state.nid);
-        let finishing = self.finish(enters.then_some(gid), None);
+        let finishing = self.finish(enters.then(|| gid.clone()), None);
+        // only an ordered edit is sure to reach the members that could take this node's values
+        let is_ordered = call.method == "edit";
+        let deadline = self.state.clock.after(request.origin().time_left() / 2);
+        let wiring = self.caller.wiring().clone();
         let is_brief = BRIEF_METHODS.contains(&method);
         Ok(Response::Later(Box::pin(async move {
             finishing.await?;
+            if is_ordered {
+                until_handed_over(&wiring, &gid, deadline).await;
+            }
             set.and_then(|set| if is_brief { value(set.len() as u64) } else { value(set.to_value()) })
         })))
     }
@@ -196,7 +206,7 @@ impl Handler<Request> for Groups {
     type Result = Response;
 
     fn handle(&mut self, request: Request, _: &mut Context<Groups>) -> Response {
-        self.respond(&request.call).unwrap_or_else(|why| Response::Now(Err(why)))
+        self.respond(&request).unwrap_or_else(|why| Response::Now(Err(why)))
     }
 }
 

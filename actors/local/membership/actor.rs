@@ -31,7 +31,7 @@ use crate::{
     },
     wiring::{
         caller::Caller,
-        messages::{Enter, Farewell, GroupChanged, Inputs, LatestLife, Observed, Subscribe, Unreachable},
+        messages::{Enter, Farewell, GroupChanged, Inputs, LatestLife, Observed, PeersWith, Subscribe},
         state::NodeState,
     },
 };
@@ -400,8 +400,8 @@ impl Actor for Membership {
 }
 
 /// The methods of the service.
-pub(crate) const METHODS: [&str; 10] =
-    ["defer", "join", "leave", "list", "look", "rejoin", "remove", "subscribe", "tag", "unsubscribe"];
+pub(crate) const METHODS: [&str; 11] =
+    ["defer", "follows", "join", "leave", "list", "look", "rejoin", "remove", "subscribe", "tag", "unsubscribe"];
 
 impl Handler<FromPeer> for Membership {
     type Result = Response<peer::Answer>;
@@ -438,6 +438,10 @@ impl Handler<Request> for Membership {
                 let set = self.set_tag(&request.call.arguments);
                 self.drive([], context);
                 Response::Now(set.and_then(|()| value(Value::Null)))
+            }
+            "follows" => {
+                let id = argument.as_str().unwrap_or_default();
+                Response::Now(value(self.membership.borrow().subscriptions.contains_key(id)))
             }
             "unsubscribe" => {
                 let id = argument.as_str().unwrap_or_default();
@@ -493,13 +497,13 @@ impl Handler<Observed> for Membership {
     }
 }
 
-impl Handler<Unreachable> for Membership {
-    type Result = actix::MessageResult<Unreachable>;
+impl Handler<PeersWith> for Membership {
+    type Result = actix::MessageResult<PeersWith>;
 
-    fn handle(&mut self, _: Unreachable, _: &mut Context<Membership>) -> Self::Result {
+    fn handle(&mut self, PeersWith(wanted): PeersWith, _: &mut Context<Membership>) -> Self::Result {
         let membership = self.membership.borrow();
-        let unreachable = membership.swim.peers().filter(|(_, status, _)| *status == Status::Unreachable);
-        actix::MessageResult(unreachable.map(|(nid, _, _)| nid).collect())
+        let peers = membership.swim.peers().filter(|(_, status, _)| *status == wanted);
+        actix::MessageResult(peers.map(|(nid, _, _)| nid).collect())
     }
 }
 

@@ -1,4 +1,4 @@
-//! Makes sure that another member holds writes of this node: all of them when the node goes, or one whose writer asks for it.
+//! Makes sure that another member holds writes of this node: all of them when the node goes or is removed, or one whose writer asks for it.
 //! That one also has to outlive the node's zone.
 //!
 //! ```text
@@ -125,10 +125,13 @@ pub(super) async fn until_held(
 /// Returns those of some members that are at a distance and not draining. There are none in a cluster without zones.
 fn staying_at(wiring: &NodeWiring, distance: Distance, members: &[Nid]) -> Vec<Nid> {
     let Some(zones) = wiring.cluster.facts.zones() else { return Vec::new() };
-    let known = wiring.cluster.facts.known();
     let me = wiring.me.key();
-    let stays = |member: &Nid| known.members.get(member).is_none_or(|facts| !facts.entries.contains_key(DRAINING));
-    members.iter().copied().filter(|member| zones.distance(&me, member) == distance && stays(member)).collect()
+    members.iter().copied().filter(|member| zones.distance(&me, member) == distance && stays(wiring, member)).collect()
+}
+
+/// Returns whether a member is not known to be draining.
+pub(super) fn stays(wiring: &NodeWiring, member: &Nid) -> bool {
+    wiring.cluster.facts.known().members.get(member).is_none_or(|facts| !facts.entries.contains_key(DRAINING))
 }
 
 /// Returns after what time a further member is asked, and how many at a time. The first one has to answer, pull, and answer again.

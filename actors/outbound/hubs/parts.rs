@@ -11,7 +11,7 @@ use chinwag_protocol::{
 use futures_util::{StreamExt as _, future::join_all, stream};
 
 use super::{
-    holding::{Holder, until_held},
+    holding::{Holder, stays, until_held},
     values,
 };
 use crate::{
@@ -56,21 +56,18 @@ impl Part for ValuesPart {
     }
 
     async fn hand_over(&self, progress: &Progress) -> Result<(), CallError> {
-        let held = |hub: Arc<Hub<Values>>| {
-            let (seen, is_member) = hub.with(|values| (values.replica.seen().clone(), values.member_since.is_some()));
-            (is_member && !seen.0.is_empty()).then(|| (hub.gid.clone(), seen))
-        };
-        let handing =
-            stream::iter(self.wiring.hubs.values.all().into_iter().filter_map(held)).map(async |(gid, seen)| {
-                progress.waits_for(format!("another member to take the values of {gid}"));
-                while until_held(&self.wiring, &gid, &seen, Holder::Any).await.is_err() {
-                    if self.is_saved() || !self.has_seed_on_its_way(&gid).await {
-                        return Some(gid.to_string());
-                    }
-                    self.state.clock.sleep(SEED_PAUSE).await;
+        let handing = stream::iter(self.to_hand_over()).map(async |hub| {
+            let gid = &hub.gid;
+            let seen = hub.with(|values| values.replica.seen().clone());
+            progress.waits_for(format!("another member to take the values of {gid}"));
+            while until_held(&self.wiring, gid, &seen, Holder::Any).await.is_err() {
+                if self.is_saved() || !self.has_seed_on_its_way(gid).await {
+                    return Some(gid.to_string());
                 }
-                None
-            });
+                self.state.clock.sleep(SEED_PAUSE).await;
+            }
+            None
+        });
         let kept: Vec<String> = handing.buffered(MAX_CONCURRENT_GROUPS).filter_map(std::future::ready).collect().await;
         if kept.is_empty() || self.is_saved() {
             return Ok(());
@@ -81,6 +78,32 @@ impl Part for ValuesPart {
 }
 
 impl ValuesPart {
+    /// Returns the groups whose values would end with this node, because no disk and no member that stays has them.
+    pub(crate) async fn last_copies(&self) -> Vec<Gid> {
+        let mut groups = Vec::new();
+        for hub in if self.is_saved() { Vec::new() } else { self.to_hand_over() } {
+            let members = self.state.groups.borrow().get(&hub.gid).unwrap_or_default();
+            let has_successor =
+                members.iter().any(|(_, member)| member.nid != self.state.nid && stays(&self.wiring, &member.nid));
+            let has_entries = hub.with(|values| values.replica.figures().entries > 0);
+            if has_entries && !has_successor && !self.has_seed_on_its_way(&hub.gid).await {
+                groups.push(hub.gid.clone());
+            }
+        }
+        groups
+    }
+
+    /// Returns the values that this node has as a member, or as a former member that no member has relieved yet.
+    fn to_hand_over(&self) -> Vec<Arc<Hub<Values>>> {
+        let mut hubs = self.wiring.hubs.values.all();
+        hubs.retain(|hub| {
+            let is_removed =
+                self.state.groups.borrow().get(&hub.gid).is_ok_and(|members| !members.contains(&self.state.nid));
+            hub.with(|values| values.has_to_hand_over() && (values.member_since.is_some() || is_removed))
+        });
+        hubs
+    }
+
     async fn catch_up_in(&self, gid: &Gid, progress: &Progress) {
         let hub = values::hub(&self.wiring, gid, Saved::default());
         let mut said: Option<Vec<Nid>> = None;

@@ -14,9 +14,10 @@ use chinwag_protocol::{
         Outcome::{Ending, Refused, Unsupported},
     },
     routing::mix,
+    swim::Status,
     values::{
-        Answer, Comparison, ComparisonReply, ComparisonRequest, Entry, Key, Outcome, Purpose, Question, Replica, Saved,
-        Schedule, Seen, Step, ValueWrite,
+        Answer, Comparison, ComparisonReply, ComparisonRequest, Outcome, Purpose, Question, Replica, Saved, Schedule,
+        Seen, Step, ValueWrite,
     },
 };
 use futures_util::{
@@ -24,7 +25,10 @@ use futures_util::{
     future::{join, try_join_all},
     stream::FuturesUnordered,
 };
-use tokio::{sync::oneshot, time::timeout_at};
+use tokio::{
+    sync::oneshot,
+    time::{Instant, timeout_at},
+};
 
 use super::{
     holding::{Holder, ask, until_held},
@@ -33,10 +37,10 @@ use super::{
 use crate::{
     cluster::hub::{Hub, Values},
     outbound::{bundling::gossip, detours::has_witness},
-    runtime::errors::stopping,
+    runtime::{backoff::Backoff, errors::stopping},
     wiring::{
         caller::Caller,
-        messages::{ConfirmMembers, SaveChanges},
+        messages::{ConfirmMembers, PeersWith, SaveChanges},
         node_wiring::NodeWiring,
         outboxes::Target,
     },
@@ -48,6 +52,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// The pause after no node of the cluster has answered. A guess.
 const WITNESS_PAUSE: Duration = Duration::from_secs(1);
 
+/// The pause after no member has taken the values of a former one. It doubles from the first to the second. Both are guesses.
+const HAND_OVER_PAUSE: [Duration; 2] = [Duration::from_millis(5), Duration::from_secs(30)];
+
 /// Returns the values of a group, and starts their task unless it runs. A new replica begins with `saved`.
 pub(crate) fn hub(wiring: &Arc<NodeWiring>, gid: &Gid, saved: Saved) -> Arc<Hub<Values>> {
     let (hub, is_new) = wiring.hubs.values.find_or(gid, || {
@@ -58,7 +65,7 @@ pub(crate) fn hub(wiring: &Arc<NodeWiring>, gid: &Gid, saved: Saved) -> Arc<Hub<
         if wiring.hubs.was_whole(gid).is_some() || wiring.stage.borrow().overrides() > 0 {
             schedule.resume();
         }
-        let values = Values { replica, schedule, member_since: None, is_used: false };
+        let values = Values { replica, schedule, member_since: None, is_used: false, is_handed_over: false };
         Hub::new(gid.clone(), values, wiring.time.uptime)
     });
     if is_new {
@@ -73,13 +80,13 @@ fn new_writer(wiring: &NodeWiring) -> u64 {
     mix(mix(wiring.hubs.epoch) ^ wiring.random.draw()) ^ wiring.nid.bits()
 }
 
-/// Makes a write, which gets the time since the node started and the time of day. Returns once it is on the disk, if the node has one, and
-/// a first member has it or none has answered. A write that `is_replicated` fails unless another member confirms that it holds it.
-pub(crate) async fn write(
+/// Makes writes, which get the time since the node started and the time of day. Returns once they are on the disk, if the node has one,
+/// and a first member has them or none has answered. A write that `is_replicated` fails unless another member confirms that it holds it.
+pub(crate) async fn write<W: IntoIterator<Item = ValueWrite>>(
     caller: &Caller,
     hub: &Hub<Values>,
     is_replicated: bool,
-    write: impl FnOnce(&mut Replica, Duration, u64) -> Result<(Key, Entry), CallError>,
+    write: impl FnOnce(&mut Replica, Duration, u64) -> Result<W, CallError>,
 ) -> Result<(), CallError> {
     let wiring = caller.wiring();
     let deadline = caller.time_limit().instant();
@@ -89,22 +96,27 @@ pub(crate) async fn write(
         return Err(CallError::new(ErrorKind::Unreachable, why));
     }
     let era = wiring.cluster.views.borrow().era(&hub.gid);
-    let (key, entry) = hub.with(|values| {
-        values.replica.set_era(era);
-        write(&mut values.replica, hub.now(), wiring.time.time_of_day())
-    })?;
-    let dot = entry.dot;
-    wiring.hubs.touch();
-    let write = ValueWrite { key, entry, era: era.began };
-    // only nodes may call `comm.merge`, whoever has asked for the write
-    let letter = Letter { method: "merge".into(), message: envelope::seal(&hub.gid, &wiring.nid, &write) };
-    let node = Caller::new(wiring.clone());
-    let gid = hub.gid.clone();
-    let spreading = async move {
-        if let Err(why) = async { gossip(&node, (&gid, &"comm".into()), letter, None).await?.await }.await {
-            log::debug!(target: "chinwag::values", cause:% = why; "a write in {gid} is left to comparisons: {why}");
+    let mut dots = Seen::default();
+    let letters = {
+        let writes = hub.with(|values| {
+            values.replica.set_era(era);
+            write(&mut values.replica, hub.now(), wiring.time.time_of_day())
+        })?;
+        let mut letters = Vec::new();
+        for write in writes {
+            if is_replicated {
+                dots.add(write.entry.dot);
+            }
+            letters.push(Letter { method: "merge".into(), message: envelope::seal(&hub.gid, &wiring.nid, &write) });
         }
+        letters
     };
+    if is_replicated && letters.is_empty() {
+        // an earlier call may have made the change, and failed before another member had it
+        dots = hub.with(|values| values.replica.seen().clone());
+    }
+    wiring.hubs.touch();
+    let spreading = spread(wiring.clone(), hub.gid.clone(), letters);
     let sharing = async {
         if !is_replicated {
             spreading.await;
@@ -117,7 +129,7 @@ pub(crate) async fn write(
         wiring.post(Box::pin(async move {
             let held = async {
                 spreading.await;
-                until_held(&node, &gid, &Seen::of(dot), Holder::InAnotherZone).await
+                until_held(&node, &gid, &dots, Holder::InAnotherZone).await
             };
             let silent = || {
                 CallError::new(
@@ -147,6 +159,22 @@ pub(crate) async fn write(
     Err(why.of_handler())
 }
 
+/// Sends writes as rumors, and waits for a first member.
+async fn spread(wiring: Arc<NodeWiring>, gid: Gid, letters: Vec<Letter>) {
+    // only nodes may call `comm.merge`, whoever has asked for the write
+    let node = Caller::new(wiring);
+    let spreading = async {
+        let mut under_way = Vec::new();
+        for letter in letters {
+            under_way.push(gossip(&node, (&gid, &"comm".into()), letter, None).await?);
+        }
+        try_join_all(under_way).await
+    };
+    if let Err(why) = spreading.await {
+        log::debug!(target: "chinwag::values", cause:% = why; "a write in {gid} is left to comparisons: {why}");
+    }
+}
+
 async fn run(mut view: View<Values>) {
     view.begin().await;
     let removal_time = view.wiring.hubs.removal_time;
@@ -154,6 +182,7 @@ async fn run(mut view: View<Values>) {
     let mut under_way = FuturesUnordered::new();
     let mut confirming = FuturesUnordered::new();
     let mut witnessing = FuturesUnordered::new();
+    let mut handing = FuturesUnordered::new();
     loop {
         let due = view.hub.with(|values| values.member_since.map(|_| values.schedule.due()));
         let hub = view.hub.clone();
@@ -171,14 +200,20 @@ async fn run(mut view: View<Values>) {
             }
             Some(is_confirmed) = confirming.next() => hub.with(|values| values.schedule.take_confirmation(is_confirmed)),
             Some(()) = witnessing.next() => {}
+            Some(()) = handing.next() => hub.with(|values| values.is_handed_over = true),
             () = waking => {}
             // this may be somebody who has only begun to wait
             () = hub.work.notified() => has_news = false,
         }
         let now = hub.now();
         if now >= swept + removal_time / 4 {
-            hub.with(|values| values.replica.forget_removals(now, removal_time, view.wiring.time.time_of_day()));
+            forget_removals(&view.wiring, &hub).await;
             swept = now;
+        }
+        if !view.is_former_member() || !hub.with(|values| values.has_to_hand_over()) {
+            handing.clear();
+        } else if handing.is_empty() {
+            handing.push(hand_over(view.wiring.clone(), hub.clone()));
         }
         if let Some(members) = view.members.clone()
             && hub.with(|values| values.member_since.is_some())
@@ -196,9 +231,10 @@ async fn run(mut view: View<Values>) {
             {
                 let wiring = view.wiring.clone();
                 let hub = hub.clone();
-                let target = view.target(peer);
+                let target = view.target(peer).or_else(|| view.target_outside(peer));
                 // a third member passes the values on by its own comparisons
-                let has_substitute = members.len() > 2 && hub.with(|values| values.schedule.has_caught_up());
+                let has_substitute =
+                    members.len() > 2 && members.contains(&peer) && hub.with(|values| values.schedule.has_caught_up());
                 under_way.push(async move { (peer, compare(&wiring, &hub, peer, target, has_substitute).await) });
             }
             if hub.with(|values| values.schedule.request_confirmation(&members)) {
@@ -215,6 +251,45 @@ async fn run(mut view: View<Values>) {
         if is_needless(&view) && view.wiring.hubs.values.remove_unused(&view.hub) {
             return;
         }
+    }
+}
+
+/// Drops the removals that no member needs any more.
+async fn forget_removals(wiring: &NodeWiring, hub: &Hub<Values>) {
+    if hub.with(|values| values.replica.figures().removals == 0) {
+        return;
+    }
+    let failed = wiring.actors.ask_membership(PeersWith(Status::Failed)).await.unwrap_or_default();
+    hub.with(|values| {
+        if !failed.is_empty() {
+            values.replica.note_absence(hub.now());
+        }
+        values.replica.forget_removals(hub.now(), wiring.hubs.removal_time, wiring.time.time_of_day());
+    });
+}
+
+/// Gives the values to a member of a group that this node was removed from. The members may not have heard of that edit yet.
+async fn hand_over(wiring: Arc<NodeWiring>, hub: Arc<Hub<Values>>) {
+    let seen = hub.with(|values| values.replica.seen().clone());
+    let mut backoff = Backoff::new(HAND_OVER_PAUSE[0], HAND_OVER_PAUSE[1]);
+    let mut changes = wiring.cluster.group_changes.subscribe();
+    while until_held(&wiring, &hub.gid, &seen, Holder::Any).await.is_err() {
+        tokio::select! {
+            biased;
+            Ok(()) = changes.changed() => {}
+            () = wiring.time.clock.sleep(backoff.pause()) => {}
+        }
+    }
+}
+
+/// Waits until a member has the values of a group that this node is no longer in, or until a deadline.
+pub(crate) async fn until_handed_over(wiring: &NodeWiring, gid: &Gid, deadline: Instant) {
+    let Some(hub) = wiring.hubs.values.find(gid) else { return };
+    let members = wiring.cluster.views.borrow().get(gid).unwrap_or_default();
+    if !members.is_empty() && !members.contains(&wiring.nid) {
+        let handed_over = hub.until(|values, _| Ok(if values.has_to_hand_over() { None } else { Some(()) }));
+        // the task of the hub goes on with it in any case
+        let _ = timeout_at(deadline, handed_over).await;
     }
 }
 
@@ -272,6 +347,7 @@ async fn take_notice(view: &mut View<Values>, notice: Notice) {
                 let since = values.member_since.unwrap_or(view.hub.now());
                 let was_member =
                     std::mem::replace(&mut values.member_since, view.is_member().then_some(since)).is_some();
+                values.is_handed_over &= !view.is_member();
                 match &view.members {
                     _ if !has_changed => {}
                     Some(members) => {

@@ -156,6 +156,12 @@ impl<M: Machine> View<M> {
         !self.participation.is_outside && self.members.as_ref().is_some_and(|members| members.contains(&self.me))
     }
 
+    /// Whether the node is in its cluster, and knows that the group goes on without it.
+    pub(super) fn is_former_member(&self) -> bool {
+        let is_outsider = self.members.as_ref().is_some_and(|members| !members.contains(&self.me));
+        is_outsider && self.is_settled() && !self.participation.is_outside
+    }
+
     /// Whether the node knows who the members are.
     pub(super) fn is_settled(&self) -> bool {
         self.participation.knows_members
@@ -179,6 +185,12 @@ impl<M: Machine> View<M> {
     pub(super) fn target(&mut self, to: Nid) -> Option<Arc<Target>> {
         let member = self.members.as_ref()?.by_nid(&to)?;
         Some(self.targets.entry(to).or_insert_with(|| target(&member.node, self.method, &self.hub.gid)).clone())
+    }
+
+    /// Returns where the requests for a node of the cluster go that is no member, such as a former one.
+    pub(super) fn target_outside(&self, to: Nid) -> Option<Arc<Target>> {
+        let all = self.wiring.cluster.views.borrow().get(&Gid::all()).ok()?;
+        Some(target(&all.by_nid(&to)?.node, self.method, &self.hub.gid))
     }
 
     /// Waits until a time of the hub, or for ever. While others wait for the hub, it returns soon, so that they can try again.
@@ -240,16 +252,19 @@ pub(crate) async fn require_member<M: Machine>(caller: &Caller, hub: &Hub<M>) ->
             return Err(caller.not_known(&format_args!("the members of {gid}"), "a seed, or for --min-members"));
         }
         if !Box::pin(caller.members(gid)).await?.contains(&me.key()) {
-            let why = format!(
-                "{me} is no member of {gid}, and only members have its topics and values; start it with --group {gid}"
-            );
-            return Err(CallError::new(ErrorKind::UnknownGroup, why));
+            return Err(no_member(me, gid));
         }
         // the group can change again before the task has seen it, so this waits for one turn of the task
         let mut has_waited = false;
         hub.until(|machine, _| Ok((machine.is_member() || std::mem::replace(&mut has_waited, true)).then_some(())))
             .await?;
     }
+}
+
+pub(super) fn no_member(me: &NodeAddr, gid: &Gid) -> CallError {
+    let why =
+        format!("{me} is no member of {gid}, and only members have its topics and values; start it with --group {gid}");
+    CallError::new(ErrorKind::UnknownGroup, why)
 }
 
 /// Refuses the topics and values of `groups` on a node that has left its cluster.
