@@ -9,6 +9,7 @@ use chinwag_protocol::{
     value::Value,
     wire,
 };
+use feruca::{Collator, Locale, Tailoring};
 use rand::RngExt as _;
 use rquickjs::{
     Ctx, Exception, Function as JsFunction, IntoJs, Object as JsObject, Result, Value as Js, context::EvalOptions,
@@ -30,7 +31,7 @@ use super::{
 type HostFunction = for<'js> fn(&Rc<EngineState>, &Ctx<'js>, &[Js<'js>]) -> Result<Js<'js>>;
 
 /// All functions of the host, by name.
-const HOST_FUNCTIONS: [(&str, HostFunction); 21] = [
+const HOST_FUNCTIONS: [(&str, HostFunction); 23] = [
     ("nextNumber", |state, ctx, _| number(state.next_number() as f64, ctx)),
     ("call", call),
     ("groups", |state, ctx, arguments| {
@@ -116,6 +117,19 @@ const HOST_FUNCTIONS: [(&str, HostFunction); 21] = [
         Ok(Js::new_undefined(ctx.clone()))
     }),
     ("sha256", |_, ctx, arguments| text_into_js(ctx, &Nid::of_json(&argument_text(ctx, arguments, 0)?).to_string())),
+    ("collate", |_, ctx, arguments| {
+        // as in ICU, punctuation counts, and texts that differ in no letter are equal
+        let ignores_punctuation = false;
+        let breaks_ties = false;
+        let mut collator = Collator::new(Tailoring::Cldr(Locale::Root), ignores_punctuation, breaks_ties);
+        let order = collator.collate(&argument_text(ctx, arguments, 0)?, &argument_text(ctx, arguments, 1)?);
+        number(f64::from(order as i8), ctx)
+    }),
+    // the argument has one character for each byte
+    ("decodeUtf8", |_, ctx, arguments| {
+        let bytes = Vec::from_iter(argument_text(ctx, arguments, 0)?.chars().map(|byte| byte as u8));
+        text_into_js(ctx, &String::from_utf8_lossy(&bytes))
+    }),
     // without a simulation, code sees the time of day that QuickJS reports
     ("now", |state, ctx, _| match state.config.settings.inline {
         Some(_) => number(state.config.clock.now(), ctx),
@@ -157,6 +171,7 @@ pub(super) fn install(state: &Rc<EngineState>, ctx: &Ctx<'_>, realm: RealmName) 
         ctx.eval_with_options(source, options)
     };
     let define: Option<Js> = realm.is_locked().then(|| evaluate(prelude::SHARED)?.call(())).transpose()?;
+    evaluate(prelude::PLATFORM)?.call::<_, ()>((host.clone(),))?;
     let prelude = evaluate(prelude::SOURCE)?;
     let config = JsObject::new(ctx.clone())?;
     let assigned = state.assigned(ctx, realm)?;

@@ -245,8 +245,23 @@
   };
   // a group that is being put will have the services that every group has
   const listedAs = (gid) => putting[gid] && !host.groups(gid) ? 'all' : gid;
-  const service = (gid, name) =>
-    lookup(`distribution.${gid}.${name}`, (key) => host.methods(listedAs(gid), name, key), (key) => method(gid, name, key));
+  // The owner's code can replace a method for its own calls, as tests do to count them. Other callers still reach the node's method.
+  const replaced = create(null);
+  const methodsOf = (gid, name, list, make) => {
+    const path = `distribution.${gid}.${name}`;
+    const listing = lookup(path, list, (key) => replaced[`${path}.${key}`] ?? make(key));
+    if (!isOwned) return listing;
+    const isMethod = (key) => typeof key === 'string' && list(key);
+    const replace = (key, value) => { replaced[`${path}.${key}`] = value; return true; };
+    const replaceable = new Proxy(listing, {
+      set: (_, key, value) => isMethod(key) ? replace(key, value) : Reflect.set(listing, key, value),
+      defineProperty: (_, key, property) => isMethod(key) && 'value' in property ? replace(key, property.value) : reflectDefine(listing, key, property),
+      deleteProperty: (_, key) => isMethod(key) ? delete replaced[`${path}.${key}`] : deleteProperty(listing, key),
+    });
+    apply(weakSet, lookups, [replaceable, true]);
+    return replaceable;
+  };
+  const service = (gid, name) => methodsOf(gid, name, (key) => host.methods(listedAs(gid), name, key), (key) => method(gid, name, key));
   // What code assigns to `distribution[gid]` is kept with the group, in an object that shipped code and the prompt share, unless
   // the node takes code from callers with fewer rights than its owner. The node's own services cannot be replaced in this way.
   const opened = create(null);
@@ -278,14 +293,14 @@
   // the services that a group has unless code has one of the same name, with the place of the function that each method takes
   const fallbacks = {
     __proto__: null,
-    topics: { publish: -1, subscribe: 1, unsubscribe: -1, track: -1, renew: -1, untrack: -1, present: -1 },
-    maps: { set: -1, remove: -1, get: -1, entries: -1, watch: 1, unwatch: -1, export: -1, import: -1 },
-    counters: { add: -1, get: -1 },
+    topics: { publish: -1, publishEach: -1, subscribe: 1, follows: -1, unsubscribe: -1, track: -1, renew: -1, untrack: -1, present: -1 },
+    maps: { set: -1, remove: -1, get: -1, entries: -1, watch: 1, follows: -1, unwatch: -1, export: -1, import: -1 },
+    counters: { add: -1, get: -1, remove: -1 },
   };
   const fallback = (gid, name) => {
     const methods = gid === 'local' ? undefined : fallbacks[name];
     const list = (key) => key === undefined ? ownKeys(methods) : hasOwn(methods, key);
-    return methods && lookup(`distribution.${gid}.${name}`, list, (key) => method(gid, name, key, methods[key]));
+    return methods && methodsOf(gid, name, list, (key) => method(gid, name, key, methods[key]));
   };
   const group = (gid) => {
     if (!opened[gid]) {
@@ -504,9 +519,13 @@
   const errorText = (error, nested) => {
     const places = placesOf(error);
     const text = `${error.name}: ${error.message}` || 'Error';
-    let more = '';
-    const cause = getOwnPropertyDescriptor(error, 'cause');
-    if (cause && cause.value !== undefined) more = ` {\n  [cause]: ${nested(cause.value).replaceAll('\n', '\n  ')}\n}`;
+    const fields = [];
+    for (const key of ownKeys(error)) {
+      const { value, enumerable } = getOwnPropertyDescriptor(error, key);
+      const isShown = key === 'cause' ? value !== undefined : enumerable && key !== 'name' && key !== 'message' && key !== 'stack';
+      if (isShown) fields.push(`  ${enumerable ? keyText(key) : '[cause]'}: ${nested(value).replaceAll('\n', '\n  ')}`);
+    }
+    const more = fields.length ? ` {\n${fields.join(',\n')}\n}` : '';
     return { text: text + places + more, isBare: !places };
   };
   const mostShown = 100;

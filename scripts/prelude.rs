@@ -17,6 +17,9 @@ use super::{
 /// The script that gives shipped code its environment. It is evaluated before any shipped code.
 pub(super) const SOURCE: &str = include_str!("prelude.js");
 
+/// The script that adds what Node.js has and QuickJS lacks. It is evaluated before the prelude.
+pub(super) const PLATFORM: &str = include_str!("platform.js");
+
 /// The script that keeps the global object of a locked realm open for everybody. It is evaluated before the prelude.
 pub(super) const SHARED: &str = include_str!("shared.js");
 

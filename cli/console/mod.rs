@@ -61,6 +61,9 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long another node may take to end what a script has started there. A guess.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How often another node is asked whether it still has what the code has started there. A guess.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// The processor time for code that the user types or runs on their own machine.
 const PROCESSOR_TIME: Duration = Duration::from_mins(1);
 
@@ -142,11 +145,25 @@ async fn start(
         Err(why) => Err(why),
     };
     match bound {
-        Ok(_) => Ok((node, exit)),
+        Ok(_) => {
+            if connect.is_some() {
+                tokio::task::spawn_local(keep_following(node.handle().clone()));
+            }
+            Ok((node, exit))
+        }
         Err(why) => {
             node.stop().await;
             Err(why.to_string())
         }
+    }
+}
+
+/// Has what the code has started on another node checked, until this program's node ends. A timer of the code would keep a script running.
+async fn keep_following(node: chinwag::NodeHandle) {
+    while !node.is_stopping() {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        // the next check makes up for one that fails
+        let _ = node.evaluate(names::CHECK).await;
     }
 }
 

@@ -21,11 +21,13 @@ mod handout;
 mod honesty;
 mod interfaces;
 mod interop;
+mod lasting;
 mod lifecycle;
 mod logs;
 mod offered;
 mod outputs;
 #[cfg(unix)]
+mod platform;
 mod private;
 mod program;
 mod prompt;
