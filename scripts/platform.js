@@ -31,7 +31,7 @@
   const grouped = (number) => {
     const sign = number < 0 || Object.is(number, -0) ? '-' : '';
     if (typeof number === 'number' && !Number.isFinite(number)) return Number.isNaN(number) ? 'NaN' : `${sign}∞`;
-    const [digits, exponent = '0'] = String(number).replace('-', '').split('e');
+    const [digits, exponent = '0'] = String(number).replace(/^-/, '').split('e');
     const [whole, fraction = ''] = digits.split('.');
     const shift = Number(exponent) - fraction.length + 4;
     const scale = 10n ** BigInt(Math.abs(shift));

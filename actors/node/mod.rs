@@ -85,6 +85,7 @@ use crate::{
         thread_bound::ThreadBound,
     },
     service::Scope,
+    settings::Seed,
     telemetry::reports::Reports,
     wiring::{
         addresses::{Addresses, MembershipAddress, RoutesAddress},
@@ -463,7 +464,8 @@ fn hubs(state: &NodeState, has_lasting_address: bool) -> Hubs {
     let saves = state.saving.is_some();
     let hubs = Hubs::new(&state.settings, state.incarnation, saves).founding(state.founded.borrow().clone());
     let membership = &state.settings.membership;
-    let knows_nobody = membership.seeds.is_empty() && !saves && !state.has_company();
+    let own_seed = Seed::from(&state.me);
+    let knows_nobody = membership.seeds.iter().all(|seed| *seed == own_seed) && !saves && !state.has_company();
     if has_lasting_address && membership.on && knows_nobody { hubs.awaiting_former_members() } else { hubs }
 }
 

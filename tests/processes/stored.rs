@@ -351,7 +351,9 @@ fn import_and_export(export: PathBuf, command: &[&str]) {
     let on_node = |arguments: &[&str]| run(&[arguments, &["--connect", &node.node.to_string()]].concat());
     let imported = on_node(&["import", "town", export.to_str().unwrap()]);
     assert!(imported.status.success(), "{}", text(&imported.stderr));
-    let lines = |export: String| BTreeSet::from_iter(export.lines().map(str::to_owned));
+    // the record of a counter has gained its shares
+    let record = |line: &str| line.split_once(r#","shares":"#).map_or(line.to_owned(), |(rest, _)| format!("{rest}}}"));
+    let lines = |export: String| BTreeSet::from_iter(export.lines().map(record));
     assert_eq!(lines(text(&on_node(command).stdout)), lines(fs::read_to_string(export).unwrap()));
 }
 

@@ -195,7 +195,8 @@ fn a_removal_of_a_counter_keeps_only_what_a_member_adds_while_it_is_away_for_lon
         visits(0).remove().await.unwrap();
         net.advance(MINUTE).await;
         net.heal();
-        assert!(net.until(2 * MINUTE, |_| (0..3).all(|node| visits(node).try_get() == Ok(1))).await);
+        let sums = || [0, 1, 2].map(|node| visits(node).try_get());
+        assert!(net.until(2 * MINUTE, |_| sums() == [Ok(1), Ok(1), Ok(1)]).await, "{:?}", sums());
         visits(1).remove().await.unwrap();
         net.advance(MINUTE).await;
         for node in 0..3 {
@@ -219,10 +220,15 @@ fn a_restarted_first_node_takes_no_value_of_its_member_for_absent() {
             net.restart(0);
             let flags = town(&net, 0).map::<String, bool>("flags");
             while !flags.has_caught_up() {
-                assert!(!matches!(flags.get("sale"), Ok(None)) && flags.entries().is_err() && sold(0).try_get().is_err());
+                assert!(
+                    !matches!(flags.get("sale"), Ok(None)) && flags.entries().is_err() && sold(0).try_get().is_err()
+                );
                 net.advance(Duration::from_millis(5)).await;
             }
-            assert_eq!((flags.get("sale"), flags.get("other"), sold(0).try_get()), (Ok(Some(true)), Ok(None), Ok(1_000)));
+            assert_eq!(
+                (flags.get("sale"), flags.get("other"), sold(0).try_get()),
+                (Ok(Some(true)), Ok(None), Ok(1_000))
+            );
         }
     });
 }

@@ -259,9 +259,12 @@ async fn forget_removals(wiring: &NodeWiring, hub: &Hub<Values>) {
     if hub.with(|values| values.replica.figures().removals == 0) {
         return;
     }
-    let failed = wiring.actors.ask_membership(PeersWith(Status::Failed)).await.unwrap_or_default();
+    let mut away = Vec::new();
+    for status in [Status::Suspect, Status::Failed] {
+        away.extend(wiring.actors.ask_membership(PeersWith(status)).await.unwrap_or_default());
+    }
     hub.with(|values| {
-        if !failed.is_empty() {
+        if !away.is_empty() {
             values.replica.note_absence(hub.now());
         }
         values.replica.forget_removals(hub.now(), wiring.hubs.removal_time, wiring.time.time_of_day());
