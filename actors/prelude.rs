@@ -8,9 +8,10 @@ pub use crate::{
     lifecycle::{Part, PartReport, Phase, Progress},
     local::membership::{self, Event, Events},
     offer::{
-        AllMembers, AllMembersAddr, AnyOffer, GroupActor, GroupAddr, Idempotent, IdempotentAddr, Incoming, Named,
-        Offer, OfferChanges, OneMember, OneMemberAddr, PerKey, Provider, Reducible, RemoteAddr, RemoteMessage,
-        RemoteRecipient, Scoped, Singleton, Term, TextError, Tie, TieEnd, WithTextError,
+        AllMembers, AllMembersAddr, AnyOffer, GroupActor, GroupAddr, Guest, Guests, Idempotent, IdempotentAddr,
+        Incoming, KeyPage, Left, Named, Offer, OfferChanges, OneMember, OneMemberAddr, PerKey, Provider, Reducible,
+        RemoteAddr, RemoteMessage, RemoteRecipient, Scoped, Singleton, Term, TextError, Tie, TieEnd, WithTextError,
+        WrittenState,
     },
     script::Script,
     service::{Scope, Service},

@@ -58,6 +58,9 @@ fn report_keys(report: &mut Report, most: usize) {
         |name: &str, key, unnamed| vec![words(name), figure(key, 1), figure(unnamed, 1), figure(key / unnamed, 2)];
     let rows = [row("do_send", of_key.do_send, of_unnamed.do_send), row("send", of_key.send, of_unnamed.send)];
     report.table("keys", &["message", "to a key µs", "to an unnamed actor µs", "ratio"], &rows);
+    let [plain, stored] = keys::rates_with_store(1_000);
+    let rates = vec![figure(plain, 0), figure(stored, 0), figure(stored / plain, 2)];
+    report.table("store", &["calls/s without a store", "calls/s with SQLite", "ratio"], &[rates]);
     let drained = keys::drain(most / 10);
     let columns = ["start µs", "bytes at the host", "bytes at the sender", "keys that drain", "drain ms"];
     let costs = [figure(start, 1), figure(bytes_at_host, 0), figure(bytes_at_sender, 0)];

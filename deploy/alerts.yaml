@@ -155,7 +155,7 @@ groups:
           summary: "One call of {{ $labels.part }} in a hundred takes longer than {{ $value | humanizeDuration }}"
           description: "The database or a handler is slow, or calls queue for one key."
       - alert: ChinwagKeyStatesLost
-        expr: sum by (instance, name) (increase(chinwag_part_events_total{name=~"keys[.].+[.](lost|unreadable|outranked)States"}[5m])) > 0
+        expr: sum by (instance, name) (increase(chinwag_part_events_total{name=~"(keys[.].+|singleton actors)[.](lost|unreadable|outranked)States"}[5m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} counts {{ $labels.name }}"

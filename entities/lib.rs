@@ -57,7 +57,8 @@
 //! | `outbox.rs`, `watermarks.rs`, `quota.rs` | one-way messages, why each runs once, and how many may wait |
 //! | `effects.rs`, `resources.rs`, `sorted.rs`, `finite.rs`, `unknown_fields.rs`, `method.rs`, `host/` | the side of the host |
 //! | `plain.rs` | calls in plain JSON |
-//! | [`store`] | the stores, and what one has to do |
+//! | `keys/` | the states of [ordinary actors](PerKeyExt) in the same stores |
+//! | [`store`], `batches.rs` | the stores, and what one has to do |
 //!
 //! The crate uses only the public handles of chinwag, so it runs in the simulator as any application does.
 
@@ -65,6 +66,7 @@
 
 mod address;
 mod answer;
+mod batches;
 mod effects;
 mod entity;
 mod finite;
@@ -75,6 +77,7 @@ mod host;
 mod hosting;
 mod hosts;
 mod ids;
+mod keys;
 mod ledger;
 mod method;
 mod migration;
@@ -94,10 +97,13 @@ mod watch;
 mod watermarks;
 mod wire;
 
+pub use chinwag::actors::offer::Stored;
+
 pub use self::{
     address::{EntityRef, GroupExt, Keys, KindRef},
     entity::{Context, Entity, Handle, Message, Other},
     hosting::{BuilderExt, Entities},
+    keys::PerKeyExt,
     migration::{MigrationError, OldState},
     store::{Store, StoreError},
     watch::Watch,
@@ -108,5 +114,6 @@ pub use self::{
 #[cfg(doctest)]
 #[doc = include_str!("../docs/entities.md")]
 #[doc = include_str!("../docs/entities-live.md")]
+#[doc = include_str!("../docs/keys-stored.md")]
 #[doc = include_str!("../docs/entities-changing.md")]
 struct Manual;

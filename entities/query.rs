@@ -9,8 +9,14 @@
 
 use std::time::Duration;
 
-use chinwag::NodeAddr;
+use chinwag::{CallError, ErrorKind, NodeAddr};
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+use crate::{
+    store::ListedKey,
+    wire::{bad_argument, check_name, read_plain},
+};
 
 /// The most rows that a host reads for one page.
 pub(crate) const MAX_LISTED: usize = 1_000;
@@ -35,6 +41,35 @@ pub(crate) struct ListKeys {
     pub prefix: String,
     pub after: Option<String>,
     pub most: Option<usize>,
+}
+
+impl ListKeys {
+    /// Returns the lowest key that the page can have, and how many rows it covers.
+    pub(crate) fn range(&self) -> Result<(String, usize), CallError> {
+        let after = self.after.clone().unwrap_or_default();
+        let most = self.most.unwrap_or(MAX_LISTED);
+        for (what, text) in [("prefix", &self.prefix), ("key", &after)].into_iter().filter(|(_, text)| !text.is_empty())
+        {
+            check_name(what, text)?;
+        }
+        if !(1..=MAX_LISTED).contains(&most) {
+            return Err(bad_argument(format!("a page has 1 to {MAX_LISTED} keys, not {most}")));
+        }
+        // no key has a NUL, so none is between these two
+        Ok(((after + "\u{1}").max(self.prefix.clone()), most))
+    }
+
+    /// Makes the page from what the store has listed.
+    pub(crate) fn page(&self, kind: &str, rows: Option<Vec<ListedKey>>) -> Result<Page, CallError> {
+        let Some(mut rows) = rows else {
+            let why = format!("the store of {kind} cannot list keys, because its backend does not implement list_keys");
+            return Err(CallError::new(ErrorKind::Unsupported, why));
+        };
+        rows.retain(|row| row.key.starts_with(&self.prefix));
+        let is_full = rows.len() >= self.most.unwrap_or(MAX_LISTED);
+        let next = rows.last().filter(|_| is_full).map(|last| last.key.clone());
+        Ok(Page { keys: rows.into_iter().filter(|row| row.has_state).map(|row| row.key).collect(), next })
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -67,4 +102,20 @@ pub(crate) struct Observed {
 pub(crate) struct Renew {
     pub watcher: NodeAddr,
     pub keys: Vec<String>,
+}
+
+/// A stored text. It is not parsed and written again, which would round wide integers.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(crate) enum Shown {
+    Json(Box<RawValue>),
+    Text(String),
+}
+
+impl Shown {
+    /// An operator needs to see a damaged text most of all.
+    pub(crate) fn of(text: &str) -> Shown {
+        let json = read_plain(text).ok().and_then(|_| RawValue::from_string(text.to_owned()).ok());
+        json.map_or_else(|| Shown::Text(text.to_owned()), Shown::Json)
+    }
 }

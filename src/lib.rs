@@ -85,7 +85,7 @@
 //! | offer an actor | [`takes!`], [`Offer`] | [`Offer::supervised`] |
 //! | send to an actor | [`GroupAddr`], [`RemoteAddr`] | [`GroupReply`], [`CallError`], [`Down`] |
 //! | run one actor for a whole group | [`Singleton`] | [`Term`] |
-//! | run an actor for each key | [`PerKey`] | [`Tie`], [`Draining`], [`DrainNotice`] |
+//! | run an actor for each key | [`PerKey`] | [`Guests`], [`KeyPage`], [`Tie`], [`Draining`], [`DrainNotice`] |
 //! | publish and subscribe | [`Topic`] | [`Subscription`], [`WhenSlow`], [`Tracked`] |
 //! | share values | [`Map`], [`Counter`] | [`MapChanges`] |
 //! | watch the members | [`Events`] | [`Member`], [`Tags`], [`Health`] |

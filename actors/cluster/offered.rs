@@ -13,6 +13,7 @@ use std::{
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
+    identity::Gid,
     keys::listed_method,
     monitor::Down,
     value::{ConversionError, Object, Text, Value},
@@ -59,11 +60,18 @@ pub(crate) struct Offered {
 }
 
 /// Lets an actor refuse all further messages, while those that it has admitted still reach its mailbox. Only the node's thread uses it.
-#[derive(Default)]
 pub(crate) struct Gate {
+    /// The group and the name of the keys to which the actor belongs.
+    hosted: Arc<(Gid, Text)>,
     is_closed: AtomicBool,
     /// The messages that have passed it, and are in no queue of `delivery/` yet.
     admitted: Work,
+}
+
+impl Gate {
+    pub(crate) fn new(hosted: Arc<(Gid, Text)>) -> Gate {
+        Gate { hosted, is_closed: AtomicBool::new(false), admitted: Work::default() }
+    }
 }
 
 /// An address of the actor, and the methods that send to it. The node's thread can add further ones while others read them.
@@ -135,6 +143,11 @@ impl Method {
 }
 
 impl Offered {
+    /// Returns the group and the name of the keys, if this is an instance of one.
+    pub(crate) fn hosted(&self) -> Option<&(Gid, Text)> {
+        self.gate.as_ref().map(|gate| &*gate.hosted)
+    }
+
     pub(crate) fn new(name: Text, address: Box<dyn AnyAddress>, methods: Arc<[Method]>) -> Offered {
         Offered {
             name,

@@ -390,7 +390,7 @@ impl Pipeline {
         }
         let (route, method) = match routed {
             Ok(Routed::Here(route, method)) => (route, method),
-            Ok(Routed::Unnamed(_)) => return self.meter_of_unnamed(&call.method),
+            Ok(Routed::Unnamed(offered)) => return self.meter_of_unnamed(offered, &call.method),
             _ => return meters.other(&call.gid),
         };
         let meter = route.meters[*method].get_or_init(|| match route.kind {
@@ -401,9 +401,12 @@ impl Pipeline {
         meter.clone()
     }
 
-    /// Returns the counts of a method that an actor without a name has.
-    pub(super) fn meter_of_unnamed(&self, method: &str) -> Arc<Meter> {
-        self.state.meters.of(&Gid::local(), "address", listed_method(method)).lasting()
+    /// Returns the counts of a method that an actor without a name has. The instances of keys count under the name of the keys.
+    pub(super) fn meter_of_unnamed(&self, actor: &Offered, method: &str) -> Arc<Meter> {
+        match actor.hosted() {
+            Some((gid, name)) => self.state.meters.of(gid, name, listed_method(method)),
+            None => self.state.meters.of(&Gid::local(), "address", method).lasting(),
+        }
     }
 
     /// Reads the request of gossip or membership that a call carries, and passes it on.

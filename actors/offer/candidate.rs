@@ -14,7 +14,15 @@
 //!
 //! [`chinwag_protocol::singleton`] decides. A node is no candidate until it knows who the members are, however long that takes.
 
-use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use chinwag_protocol::{
     call::{Call, CallContext, CallError},
@@ -34,6 +42,7 @@ use super::{
     keeper::{retract, withdraw},
     parting::until_heard,
     singletons_part::{Departures, SingletonsPart},
+    stand_in::stand_in,
     state_transfer::{StateSlots, StateTransfer},
 };
 use crate::{
@@ -105,6 +114,8 @@ pub(super) struct Candidate {
     instance: Option<(Arc<Offered>, WorkToken)>,
     /// Makes the end of the node wait while it has a state that no instance has started with.
     holds_state: Option<WorkToken>,
+    /// Whether an operator has given up a state that cannot be read.
+    is_state_dropped: Arc<AtomicBool>,
 }
 
 /// The questions of the roll call that are under way. An answer gives the member, and when it was asked.
@@ -131,6 +142,7 @@ impl Candidate {
             transfer: StateTransfer::new(wiring.clone(), gid.clone(), offer.name(), slots),
             instance: None,
             holds_state: None,
+            is_state_dropped: Arc::default(),
             wiring,
             gid,
             offer,
@@ -204,6 +216,13 @@ impl Candidate {
     /// Takes the next step in deciding whether this node runs the instance. Returns when to look again.
     async fn follow(&mut self, questions: &mut Questions) -> Result<Duration, CallError> {
         let service = self.offer.service();
+        if self.is_state_dropped.swap(false, Ordering::Relaxed) && self.transfer.unreadable().is_some() {
+            self.transfer.take_waiting();
+            self.holds_state = None;
+            self.report_loss("no candidate could read it, and an operator has dropped it");
+            self.end_instance().await?;
+            self.machine.stopped();
+        }
         if self.machine.running().is_some() && self.wiring.offers.find(&service).is_none() {
             log::warn!(target: "chinwag::offers", "{service} has stopped; another instance is started");
             self.machine.stopped();
@@ -242,7 +261,8 @@ impl Candidate {
             size if size < least => Some(format!("it needs {least} members, and {} has {size}", self.gid)),
             _ => Some(format!("it needs {least} members, and fewer answer this node")),
         };
-        self.wiring.reports.note_idle(&service, lack);
+        let unreadable = self.transfer.unreadable().map(|why| format!("no candidate can use its state: {why}"));
+        self.wiring.reports.note_idle(&service, lack.or(unreadable));
         match is_complete {
             Some(true) => {}
             None => return Ok(POLL_INTERVAL),
@@ -263,10 +283,7 @@ impl Candidate {
             Step::Wait(until) => return Ok(until.saturating_sub(now).min(POLL_INTERVAL)),
             Step::Start(term) => {
                 *self.term.lock() = term;
-                self.transfer.note_start();
-                self.holds_state = None;
-                log::info!(target: "chinwag::offers", "this node runs {service} in term {}", term.number);
-                if let Err(why) = self.offer.clone().begin(&self.wiring).await {
+                if let Err(why) = self.offer_for(term).begin(&self.wiring).await {
                     self.machine.stand_down();
                     return Err(why);
                 }
@@ -275,11 +292,45 @@ impl Candidate {
             }
             Step::Stop => {
                 log::info!(target: "chinwag::offers", "this node no longer runs {service}");
-                self.end_instance().await?;
+                self.give_way().await?;
                 return Ok(Duration::ZERO);
             }
         }
         Ok(POLL_INTERVAL)
+    }
+
+    /// Returns what the node offers in a new term.
+    fn offer_for(&mut self, term: Term<Nid>) -> AnyOffer {
+        let service = self.offer.service();
+        let Some(why) = self.transfer.unreadable() else {
+            self.transfer.note_start();
+            self.holds_state = None;
+            log::info!(target: "chinwag::offers", "this node runs {service} in term {}", term.number);
+            return self.offer.clone();
+        };
+        log::warn!(target: "chinwag::offers", "no candidate can use the state of {service}, so this one keeps it: {why}");
+        Departures::of(&self.wiring).unreadable.fetch_add(1, Ordering::Relaxed);
+        let offer = stand_in(&self.offer, &self.gid, why, self.is_state_dropped.clone());
+        self.transfer.keep_in(term);
+        offer
+    }
+
+    /// Ends an instance that has lost to another one.
+    async fn give_way(&mut self) -> Result<(), CallError> {
+        let service = self.offer.service();
+        if self.transfer.moves_state() {
+            log::warn!(target: "chinwag::offers", "{service} has also run in a higher term, so its instance here stops, and its state ends");
+            Departures::of(&self.wiring).outranked.fetch_add(1, Ordering::Relaxed);
+        }
+        let Some((instance, _)) = self.instance.as_ref().filter(|_| self.transfer.has_rival_hook()) else {
+            return self.end_instance().await;
+        };
+        work_off(&self.wiring, instance).await;
+        self.end_instance().await?;
+        if let Err(why) = self.transfer.offer_to_winner() {
+            log::warn!(target: "chinwag::offers", "the state of {service} does not reach the instance that stays: {why}");
+        }
+        Ok(())
     }
 
     /// Tells the candidates that have to hear of a new claim.
@@ -388,6 +439,7 @@ impl Candidate {
     fn report_loss(&self, why: &str) {
         let loss = format!("the state of the singleton {} of {} is lost: {why}", self.offer.name(), self.gid);
         log::warn!(target: "chinwag::offers", "{loss}");
+        Departures::of(&self.wiring).lost.fetch_add(1, Ordering::Relaxed);
         if self.wiring.stage.phase() != Phase::Ready {
             Departures::of(&self.wiring).first_loss.lock().get_or_insert(loss);
         }

@@ -555,6 +555,10 @@ impl AnyOffer {
         if self.gid.is_local() { self.name.clone() } else { name_in(&self.gid, &self.name) }
     }
 
+    pub(super) fn methods(&self) -> &[Text] {
+        &self.methods
+    }
+
     /// Whether every group gets an instance.
     pub(super) fn is_in_each_group(&self) -> bool {
         self.each_group

@@ -44,8 +44,10 @@ mod one_way;
 mod parting;
 mod receiver;
 mod reduce;
+mod sessions;
 mod singleton;
 mod singletons_part;
+mod stand_in;
 mod starting;
 mod state_transfer;
 mod supervision;
@@ -53,6 +55,7 @@ mod text_error;
 mod tie;
 mod unnamed;
 mod whole_actor;
+mod written_state;
 
 #[cfg(test)]
 mod tests;
@@ -71,15 +74,17 @@ pub use self::{
     group::GroupActor,
     group_addr::{AllMembersAddr, GroupAddr, IdempotentAddr, OneMemberAddr},
     idempotent::Idempotent,
-    keys::{KeyInstance, PerKey},
+    keys::{Claim, KeyInstance, KeyRow, KeyStore, PerKey, SaveError, Snapshot, Stored},
     method::Incoming,
     one_member::OneMember,
     receiver::{Accepts, Created, Instance, Named, RemoteMessage, Scoped},
     reduce::Reducible,
+    sessions::{Guest, Guests, Left},
     singleton::{Singleton, Term},
     text_error::{FallibleMessage, TextError, WithTextError},
     tie::{Tie, TieEnd},
     whole_actor::{ActorAddress, RemoteActor, RemoteAddr, TakenBy, Takes},
+    written_state::WrittenState,
 };
 pub(crate) use self::{dismissing::ResidentsPart, keeper::keep, singletons_part::SingletonsPart};
 use self::{
@@ -91,6 +96,7 @@ pub use crate::cluster::{
     providers::Provider,
 };
 use crate::handle::NodeHandle;
+pub use crate::outbound::keys::KeyPage;
 
 impl NodeHandle {
     /// Offers an actor to every node. See [`Offer`].

@@ -23,8 +23,9 @@ use super::{
     each_group::withdraw_all,
     keys::Hostings,
     receiver::{Accepts, Created, RemoteMessage},
-    state_transfer::StateSlots,
-    whole_actor::RemoteActor,
+    state_transfer::{AnyState, StateOptions, StateSlots},
+    whole_actor::{RemoteActor, TakenBy},
+    written_state::{Versions, WrittenState},
 };
 use crate::{
     cluster::{offered::Offered, providers::name_in},
@@ -93,6 +94,7 @@ pub struct Singleton<A: Actor<Context = actix::Context<A>>> {
     term: TermSlot,
     make: Arc<dyn Fn(Term) -> A + Send + Sync>,
     slots: Option<Arc<StateSlots>>,
+    options: StateOptions,
     offer: Offer<Created<A>>,
     min_members: usize,
 }
@@ -157,7 +159,15 @@ impl Group {
         let present = term.clone();
         let construct = make.clone();
         let offer = Offer::supervised(name, move |_| construct(read_term(&present))).ending_at_once();
-        Singleton { group: self.clone(), term, make, slots: None, offer, min_members: 1 }
+        Singleton {
+            group: self.clone(),
+            term,
+            make,
+            slots: None,
+            options: StateOptions::default(),
+            offer,
+            min_members: 1,
+        }
     }
 
     /// Makes this node run no instance of a singleton any more. Returns once its instance has ended. Another member that can run
@@ -276,8 +286,11 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
     /// key](super::PerKey::moves_state) does.
     ///
     /// `save` runs after the instance's last message, and just before its `stopped`. `restore` constructs the next instance. A crash or a
-    /// panic loses the state, and the next instance then begins without one. A state that has over 512 KiB, or that no candidate can read,
-    /// is lost, too. The log and the result of the drain say so.
+    /// panic loses the state, and the next instance then begins without one. A state that has over 64 MiB, or that finds no other
+    /// candidate, is lost, too. The log and the result of the drain say so.
+    ///
+    /// If no candidate can read a state, one keeps its bytes, and passes them on in its own drain. No instance starts meanwhile, and messages
+    /// fail with the reason. A call of the method `dropUnreadable` gives the state up.
     ///
     /// ```
     /// # use chinwag_actors::example::*;
@@ -302,6 +315,34 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
         };
         self.offer =
             self.offer.with_last_look(construct, Arc::new(move |actor| departing(|| slots.save(&save(actor)))));
+        self
+    }
+
+    /// States the version of a state that [moves](Singleton::moves_state), as [that of a key](super::PerKey::state_version). `migrate` returns
+    /// the type that `restore` takes.
+    pub fn state_version<S: 'static, E: fmt::Display>(
+        mut self,
+        version: u32,
+        migrate: impl Fn(WrittenState) -> Result<S, E> + Send + Sync + 'static,
+    ) -> Singleton<A> {
+        self.options.versions = Versions::new(version, migrate);
+        self
+    }
+
+    /// Offers the state of an instance that has lost to another one, as after a pause or a partition, to the one that stays. `hook` makes a
+    /// message for it from what the `save` of [`moves_state`](Singleton::moves_state) returns. The instance that has lost first finishes its
+    /// mailbox.
+    pub fn when_outranked<S: 'static, M: TakenBy<A>>(
+        mut self,
+        hook: impl Fn(S) -> M + Send + Sync + 'static,
+    ) -> Singleton<A> {
+        let winner = self.group.addr::<A>(AnyOffer::from(self.offer.clone()).name()).any();
+        let send = move |state: AnyState| {
+            let of_other_type =
+                |_| CallError::new(ErrorKind::BadArgument, "`when_outranked` takes another type than `save` returns");
+            winner.do_send(hook(*state.downcast().map_err(of_other_type)?))
+        };
+        self.options.when_outranked = Some(Box::new(send));
         self
     }
 
@@ -344,7 +385,17 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
     /// # Ok(()) });
     /// ```
     pub async fn start(self) -> Result<(), CallError> {
-        let Singleton { group, term, slots, offer, min_members, .. } = self;
+        let Singleton { group, term, slots, options, offer, min_members, .. } = self;
+        match &slots {
+            Some(slots) => drop(slots.options.set(options)),
+            None if options.when_outranked.is_some() => {
+                return Err(CallError::new(
+                    ErrorKind::BadArgument,
+                    "`when_outranked` of a singleton needs `moves_state`",
+                ));
+            }
+            None => {}
+        }
         let gid = group.gid()?.clone();
         let caller = group.caller();
         let wiring = caller.wiring();

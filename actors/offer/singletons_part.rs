@@ -1,6 +1,9 @@
 //! The singletons of a node as a [`Part`] of its lifecycle.
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
@@ -20,6 +23,10 @@ pub(super) struct Departures {
     pub unfinished: Work,
     /// The first state that was lost since the lifecycle last asked.
     pub first_loss: Mutex<Option<String>>,
+    /// How many states were lost, could be read by no candidate, or have ended because another instance had a higher term.
+    pub lost: AtomicU64,
+    pub unreadable: AtomicU64,
+    pub outranked: AtomicU64,
 }
 
 impl Departures {
@@ -55,6 +62,10 @@ impl Part for SingletonsPart {
     }
 
     fn report(&self, report: &mut PartReport) {
+        let Departures { lost, unreadable, outranked, .. } = &*Departures::of(&self.0);
+        for (name, count) in [("lostStates", lost), ("unreadableStates", unreadable), ("outrankedStates", outranked)] {
+            report.count(name, count.load(Ordering::Relaxed));
+        }
         if let Some(why) = self.0.reports.idle() {
             report.trouble(why);
         }

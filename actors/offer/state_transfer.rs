@@ -2,21 +2,24 @@
 //!
 //! ```text
 //! the instance has finished its mailbox    `save` leaves the state in the `StateSlots`
-//! its candidate                            offers that to one rival after the other, by the `Take` of keys
+//! its candidate                            offers that to one rival after the other, in parts, by the `Take` of keys
 //! the rival that takes it                  reads it into its own `StateSlots`, and is the incumbent from then on
+//! if no rival can read it                  one keeps the bytes, and fails the singleton's messages
 //! the next instance                        is constructed from it
 //! ```
 
 use std::{
     any::Any,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
+use bytes::Bytes;
 use chinwag_protocol::{
+    call::CallError,
     identity::{Gid, Nid},
-    keys::{Answer, Handover, MAX_PART_BYTES, Question, Request, Term, fact_key},
+    keys::{Answer, Handover, MAX_PART_BYTES, MAX_STATE_BYTES, Question, Request, Term, fact_key},
     packed::Packed,
     sync::Mutex,
     value::Text,
@@ -24,6 +27,7 @@ use chinwag_protocol::{
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::mpsc;
 
+use super::written_state::{Label, Versions, WrittenState};
 use crate::{
     outbound::keys::ask,
     runtime::turn::KeyTurn,
@@ -33,35 +37,53 @@ use crate::{
 /// The pause before a state is offered again to a rival that has not answered. A guess.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-type AnyState = Box<dyn Any + Send>;
+pub(super) type AnyState = Box<dyn Any + Send>;
+
+/// Sends the state of an instance that has lost to the one that stays.
+pub(super) type RivalHook = dyn Fn(AnyState) -> Result<(), CallError> + Send + Sync;
+
+/// What the program has given beside `save` and `restore`.
+#[derive(Default)]
+pub(super) struct StateOptions {
+    pub versions: Versions,
+    pub when_outranked: Option<Box<RivalHook>>,
+}
 
 /// What the instances of a singleton on one node share with their candidate.
 pub(super) struct StateSlots {
     /// The state that the last instance has left, or why it could not be written.
-    saved: Mutex<Option<Result<Packed, String>>>,
+    saved: Mutex<Option<Result<Vec<u8>, String>>>,
     /// The state for the next instance.
     inherited: Mutex<Option<AnyState>>,
-    read: fn(&Packed) -> Result<AnyState, String>,
+    read: fn(&Versions, WrittenState) -> Result<AnyState, String>,
+    pub options: OnceLock<StateOptions>,
 }
 
 impl StateSlots {
     /// Creates one for states of the type `S`.
     pub(super) fn new<S: DeserializeOwned + Send + 'static>() -> StateSlots {
-        let read = |state: &Packed| match state.read::<S>() {
-            Ok(state) => Ok(Box::new(state) as AnyState),
-            Err(why) => Err(format!("it cannot be read: {why}")),
-        };
-        StateSlots { saved: Mutex::default(), inherited: Mutex::default(), read }
+        let read = |versions: &Versions, state| Ok(Box::new(versions.read::<S>(state)?) as AnyState);
+        StateSlots { saved: Mutex::default(), inherited: Mutex::default(), read, options: OnceLock::new() }
+    }
+
+    fn options(&self) -> &StateOptions {
+        self.options.get_or_init(StateOptions::default)
     }
 
     pub(super) fn save(&self, state: &impl Serialize) {
-        let state = Packed::new(state).map_err(|why| format!("it cannot be written: {why}"));
+        let state = Packed::write(state).map_err(|why| format!("it cannot be written: {why}"));
         *self.saved.lock() = Some(state);
     }
 
     pub(super) fn take_inherited<S: 'static>(&self) -> Option<S> {
         let state = self.inherited.lock().take()?;
         state.downcast().ok().map(|state| *state)
+    }
+
+    fn read(&self, wiring: &Arc<NodeWiring>, state: &Packed) -> Result<AnyState, String> {
+        let (_, state) = Label::detach(state)?;
+        let read = || reading_as(Caller::new(wiring.clone()), || (self.read)(&self.options().versions, state));
+        as_move(|| catch_unwind(AssertUnwindSafe(read))).unwrap_or_else(|_| Err("reading it has panicked".to_owned()))
     }
 }
 
@@ -75,13 +97,18 @@ pub(super) struct StateTransfer {
     slots: Option<Arc<StateSlots>>,
     /// The state that this node has taken, until an instance has started with it.
     waiting: Option<(Term, Packed)>,
+    /// Why no candidate can read that state.
+    unreadable: Option<String>,
+    /// The first parts of a state.
+    arriving: Option<(Term, Vec<u8>)>,
     /// The term of the last state that this node has taken, by which it recognizes a repeated offer.
     last_taken: Option<Term>,
 }
 
 impl StateTransfer {
     pub(super) fn new(wiring: Arc<NodeWiring>, gid: Gid, name: &str, slots: Option<Arc<StateSlots>>) -> StateTransfer {
-        StateTransfer { wiring, gid, name: format!("{name}@").into(), slots, waiting: None, last_taken: None }
+        let name = format!("{name}@").into();
+        StateTransfer { wiring, gid, name, slots, waiting: None, unreadable: None, arriving: None, last_taken: None }
     }
 
     pub(super) fn moves_state(&self) -> bool {
@@ -98,28 +125,66 @@ impl StateTransfer {
         self.wiring.keys.host(fact_key(&self.gid, &self.name))
     }
 
-    /// Answers the offer of a state. `inherit` says whether the next instance can start on this node with the state of a term.
+    /// Returns why no candidate can read the state that waits.
+    pub(super) fn unreadable(&self) -> Option<&str> {
+        self.unreadable.as_deref()
+    }
+
+    /// Answers a part of a state, whose offset is the question's number. `inherit` says whether the next instance can start on this node
+    /// with the state of a term.
     pub(super) fn answer(&mut self, question: Question, inherit: impl FnOnce(Term) -> bool) -> Answer {
-        let (Question::Take { term, state, .. }, Some(slots)) = (question, self.slots.clone()) else {
+        let (Question::Take { term, number, length, handover, state: part, .. }, Some(slots)) =
+            (question, self.slots.clone())
+        else {
             return Answer::Refused;
         };
         if self.last_taken == Some(term) {
             return Answer::Taken;
         }
-        let read = || reading_as(Caller::new(self.wiring.clone()), || (slots.read)(&state));
-        let read = as_move(|| catch_unwind(AssertUnwindSafe(read)));
-        let read = match read.unwrap_or_else(|_| Err("reading it has panicked".to_owned())) {
-            Ok(read) => read,
-            Err(why) => return Answer::Failed(why),
+        let mut bytes = self.arriving.take().filter(|(of, _)| *of == term).map(|(_, bytes)| bytes).unwrap_or_default();
+        if number > bytes.len() as u64 || length > MAX_STATE_BYTES {
+            return Answer::Absent;
+        }
+        bytes.truncate(number as usize);
+        bytes.extend_from_slice(part.bytes());
+        if bytes.len() < length {
+            self.arriving = Some((term, bytes));
+            return Answer::Noted;
+        }
+        let state = Packed::from_vec(bytes);
+        let read = match slots.read(&self.wiring, &state) {
+            Err(why) if handover != Handover::Final => return Answer::Unreadable(why),
+            read => read,
         };
         if !inherit(term) {
             as_move(|| drop(read));
             return Answer::Refused;
         }
-        *slots.inherited.lock() = Some(read);
+        self.unreadable = read.as_ref().err().cloned();
+        *slots.inherited.lock() = read.ok();
         self.waiting = Some((term, state));
         self.last_taken = Some(term);
         Answer::Taken
+    }
+
+    /// Notes that the state which cannot be read stays here in a further term.
+    pub(super) fn keep_in(&mut self, term: Term) {
+        if let Some((of, _)) = &mut self.waiting {
+            *of = term;
+        }
+    }
+
+    pub(super) fn has_rival_hook(&self) -> bool {
+        self.slots.as_ref().is_some_and(|slots| slots.options().when_outranked.is_some())
+    }
+
+    /// Sends the state of an instance that has finished to the one that stays.
+    pub(super) fn offer_to_winner(&self) -> Result<(), String> {
+        let Some(slots) = &self.slots else { return Ok(()) };
+        let Some(hook) = &slots.options().when_outranked else { return Ok(()) };
+        let state = slots.read(&self.wiring, &self.take_saved()?)?;
+        let sent = catch_unwind(AssertUnwindSafe(|| hook(state))).map_err(|_| "its hook has panicked")?;
+        sent.map_err(|why| why.message)
     }
 
     /// Notes that an instance starts, whose constructor finds the state that waits.
@@ -132,11 +197,13 @@ impl StateTransfer {
 
     /// Returns the state of an instance that has finished.
     pub(super) fn take_saved(&self) -> Result<Packed, String> {
-        let saved = self.slots.as_ref().and_then(|slots| slots.saved.lock().take());
-        let state = saved.ok_or("its instance has stopped or panicked")??;
+        let has_none = "its instance has stopped or panicked";
+        let slots = self.slots.as_ref().ok_or(has_none)?;
+        let state = slots.saved.lock().take().ok_or(has_none)??;
+        let state = Label { version: slots.options().versions.current, row: None }.attach(state);
         match state.bytes().len() {
-            0..=MAX_PART_BYTES => Ok(state),
-            bytes => Err(format!("it has {bytes} bytes, and may have {MAX_PART_BYTES}")),
+            0..=MAX_STATE_BYTES => Ok(state),
+            bytes => Err(format!("it has {bytes} bytes, and may have {MAX_STATE_BYTES}")),
         }
     }
 
@@ -146,34 +213,56 @@ impl StateTransfer {
         let read = self.slots.as_ref().and_then(|slots| slots.inherited.lock().take());
         as_move(|| drop(read));
         self.last_taken = None;
+        self.unreadable = None;
         Some(waiting)
     }
 
-    /// Offers a state to the rivals in their order, until one takes it. A rival that does not answer is asked until it is no rival any more.
+    /// Offers a state to the rivals in their order, until one can read it. If none can, the first one that takes the bytes keeps them.
     pub(super) async fn pass_on(&self, term: Term, state: Packed, rivals: impl Fn() -> Vec<Nid>) -> Result<(), String> {
-        let length = state.bytes().len();
-        let handover = Handover::Trial;
-        let question = Question::Take { key: Text::default(), number: 0, term, birth: term, handover, length, state };
-        let request = Request { name: self.name.clone(), hosting: None, question };
-        let mut refusers = Vec::new();
-        let mut why = "no other candidate takes it".to_owned();
-        while let Some(rival) = rivals().into_iter().find(|rival| !refusers.contains(rival)) {
-            let node = self.wiring.cluster.facts.known().members.get(&rival).map(|facts| facts.node.clone());
-            let answer = match node {
-                Some(node) => ask(&self.wiring, &node, &self.gid, request.clone()).await,
-                None => Ok(Answer::Refused),
-            };
-            match answer {
-                Ok(Answer::Taken) => return Ok(()),
-                Ok(Answer::Failed(cause)) => {
-                    why = cause;
-                    refusers.push(rival);
+        let state = Bytes::from(state);
+        for handover in [Handover::Trial, Handover::Final] {
+            let mut refusers = Vec::new();
+            while let Some(rival) = rivals().into_iter().find(|rival| !refusers.contains(rival)) {
+                if self.offer_to(rival, term, &state, handover, || rivals().contains(&rival)).await {
+                    return Ok(());
                 }
-                Ok(Answer::Refused) => refusers.push(rival),
-                Ok(_) | Err(_) => self.wiring.time.clock.sleep(RETRY_PAUSE).await,
+                refusers.push(rival);
             }
         }
-        Err(why)
+        Err("no other candidate takes it".to_owned())
+    }
+
+    /// Returns whether a rival has taken a state. One that does not answer is asked for as long as it is a rival.
+    async fn offer_to(
+        &self,
+        rival: Nid,
+        term: Term,
+        state: &Bytes,
+        handover: Handover,
+        is_rival: impl Fn() -> bool,
+    ) -> bool {
+        let length = state.len();
+        let mut offset = 0;
+        while is_rival() {
+            let node = self.wiring.cluster.facts.known().members.get(&rival).map(|facts| facts.node.clone());
+            let Some(node) = node else { break };
+            let end = length.min(offset + MAX_PART_BYTES);
+            let (number, state) = (offset as u64, state.slice(offset..end).into());
+            let question = Question::Take { key: Text::default(), number, term, birth: term, handover, length, state };
+            let request = Request { name: self.name.clone(), hosting: None, question };
+            match ask(&self.wiring, &node, &self.gid, request).await {
+                Ok(Answer::Taken) => return true,
+                Ok(Answer::Noted) => {
+                    offset = end;
+                    self.wiring.stage.note_progress();
+                }
+                // it lacks the earlier parts
+                Ok(Answer::Absent) if offset > 0 => offset = 0,
+                Ok(Answer::Later) | Err(_) => self.wiring.time.clock.sleep(RETRY_PAUSE).await,
+                Ok(_) => break,
+            }
+        }
+        false
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Performed, Remote, Reply},
     identity::{Gid, Nid},
+    keys::{STORE_METHODS, store_offer_of},
     outliers::is_fault_of_message,
     routing::hash_key,
     value::{Text, Value},
@@ -165,9 +166,12 @@ impl<'a, A> Attempts<'a, A> {
 
 /// Makes a call on a service of a group that this node does not run, on a member that offers an actor of that name. `unknown` is the
 /// error if no member does. A keyed offer outlasts its members, so a call on one waits for the next.
-pub(crate) async fn call_one_member(caller: Caller, call: Call, unknown: CallError) -> Reply {
+pub(crate) async fn call_one_member(caller: Caller, mut call: Call, unknown: CallError) -> Reply {
     if is_per_key(&caller.wiring().cluster.facts.known(), &call.gid, &call.service) {
-        return Box::pin(call_plainly(&caller, &call)).await;
+        if !STORE_METHODS.contains(&call.method.as_str()) {
+            return Box::pin(call_plainly(&caller, &call)).await;
+        }
+        call.service = store_offer_of(&call.service);
     }
     let Options { with, key } = Options::read(&format!("{}.{}", call.service, call.method), call.arguments.get(1))?;
     let choice = key.map_or(Ok(Choice::Any), |key| hash_key(&key).map(Choice::Owner))?;

@@ -21,7 +21,7 @@ use actix::{
 use futures_util::FutureExt as _;
 use tokio::task::yield_now;
 
-use super::{last_words::LastWords, lasting_mailbox::LastingMailbox};
+use super::{last_words::LastWords, lasting_mailbox::LastingMailbox, place::ActorPlace};
 
 /// How many messages an actor handles before its thread looks at its sockets and timers. A guess.
 const MAX_IN_A_TURN: u32 = 64;
@@ -34,6 +34,7 @@ struct LentMailbox<A: Actor> {
     /// Whether the instance replaces one that has panicked.
     is_replacement: bool,
     is_starting: Cell<bool>,
+    place: ActorPlace<A>,
 }
 
 impl<A: Actor> LentMailbox<A> {
@@ -90,6 +91,7 @@ impl<A: Actor<Context = Context<A>>> ActorInstance<A> {
             handled: Cell::new(None),
             is_replacement,
             is_starting: Cell::new(true),
+            place: ActorPlace::unknown(),
         });
         context.spawn(MailboxReader { mailbox: Rc::downgrade(&mailbox), is_last: false });
         let actor = catch_unwind(AssertUnwindSafe(|| Box::new(context.into_future(make())))).ok();
@@ -102,19 +104,29 @@ impl<A: Actor<Context = Context<A>>> ActorInstance<A> {
     }
 
     /// Lets the actor take a step after the messages that it has now. It needs a turn afterwards.
-    pub(crate) async fn enqueue(&mut self, step: Box<ActorFn<A>>) {
-        let mut step = Some(step);
-        let enqueue = |task: &mut task::Context<'_>| {
-            if let Some(mailbox) = &self.mailbox {
-                mailbox
-                    .messages
-                    .borrow_mut()
-                    .queue
-                    .push(task, Envelope::with_proxy(Box::new(StepInMailbox(step.take()))));
-            }
-            Poll::Ready(())
-        };
-        poll_fn(enqueue).await;
+    pub(crate) fn enqueue(&mut self, task: &mut task::Context<'_>, step: Box<ActorFn<A>>) {
+        if let Some(mailbox) = &self.mailbox {
+            let step = Envelope::with_proxy(Box::new(StepInMailbox(Some(step))));
+            mailbox.messages.borrow_mut().queue.push(task, step);
+        }
+    }
+
+    /// Returns the actor, from when its `started` is done until it has ended.
+    pub(crate) fn actor(&self) -> Option<&A> {
+        self.mailbox.as_ref()?.place.read(self.actor.as_ref()?)
+    }
+
+    /// Gives the actor a turn. If that is its last one and it has not panicked, `last_look` sees it before it is dropped.
+    pub(crate) fn poll_with(
+        &mut self,
+        task: &mut task::Context<'_>,
+        last_look: impl FnOnce(&A),
+    ) -> Poll<InstanceEnd<A>> {
+        let ending = std::task::ready!(self.run(task));
+        if let (Ok(_), Some(actor)) = (&ending, self.actor()) {
+            last_look(actor);
+        }
+        Poll::Ready(self.conclude(ending))
     }
 
     /// Runs the actor to its end, as awaiting it does. If it is dismissed, `last_look` sees it first.
@@ -217,7 +229,7 @@ impl<A: Actor<Context = Context<A>>> Future for ActorInstance<A> {
     type Output = InstanceEnd<A>;
 
     fn poll(mut self: Pin<&mut Self>, task: &mut task::Context<'_>) -> Poll<InstanceEnd<A>> {
-        self.run(task).map(|ending| self.conclude(ending))
+        self.poll_with(task, |_| {})
     }
 }
 
@@ -245,6 +257,7 @@ impl<A: Actor<Context = Context<A>>> ActorFuture<A> for MailboxReader<A> {
     ) -> Poll<()> {
         let Some(mailbox) = self.mailbox.upgrade() else { return Poll::Pending };
         let mut is_last = std::mem::take(&mut self.is_last);
+        mailbox.place.note(actor);
         mailbox.note_start(task);
         let mut messages = mailbox.messages.borrow_mut();
         loop {

@@ -103,6 +103,8 @@ pub(crate) struct Dismissal {
     is_requested: AtomicBool,
     is_noticed: AtomicBool,
     has_ended: AtomicBool,
+    /// What ends after the actor and belongs to it, such as its thread.
+    pub remains: Work,
     actor: AtomicWaker,
     ended: Notify,
     roll_call: Mutex<Option<WorkToken>>,
@@ -115,6 +117,7 @@ impl Dismissal {
             is_requested: false.into(),
             is_noticed: false.into(),
             has_ended: false.into(),
+            remains: Work::default(),
             actor: AtomicWaker::new(),
             ended: Notify::new(),
             roll_call: Mutex::default(),
@@ -147,5 +150,6 @@ impl Dismissal {
         if !self.has_ended.load(Ordering::SeqCst) {
             ended.await;
         }
+        self.remains.until_idle().await;
     }
 }

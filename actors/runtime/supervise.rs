@@ -46,6 +46,7 @@ use super::{
     errors::crashed,
     guest,
     instance::{ActorInstance, InstanceEnd, LastLook},
+    last_words::with_last_words,
     lasting_mailbox::LastingMailbox,
     mailbox_identity::mailbox_of,
     residents::{Dismissal, Resident, Residents},
@@ -263,8 +264,10 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
         let actor = self.clone();
         let system = System::try_current();
         let (started, starting) = std::sync::mpsc::sync_channel::<()>(0);
+        let remains = self.0.observer.as_ref().map(|observer| observer.dismissal.remains.begin());
         thread::Builder::new().name(self.0.name.replace('\0', "")).spawn(move || {
-            System::new().block_on(async {
+            let runtime = System::new();
+            runtime.block_on(async {
                 if let Some(system) = system {
                     System::set_current(system);
                 }
@@ -273,6 +276,9 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
                 // an error means that the actor was closed
                 let _ = running.await;
             });
+            // this stops the actors that it has started on its thread
+            with_last_words(|| drop(runtime));
+            drop(remains);
         })?;
         // nothing is sent, so the wait ends when the channel closes
         let _ = starting.recv();

@@ -26,6 +26,14 @@ use crate::wiring::{caller::Caller, reading::reading_with};
 /// The name of a subscriber, and whether publishers wait for it.
 pub(super) type Subscriber = (Text, WhenSlow);
 
+/// What has come before a subscription.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Beginning {
+    New,
+    /// Its subscriber is a key that has moved, and whose last instance may have had a subscription.
+    AfterMove,
+}
+
 /// Messages of a topic that a subscriber does not get. It stands where they are missing, and is also logged and counted.
 #[derive(Clone, Debug, PartialEq, Eq, Message, thiserror::Error)]
 #[rtype(result = "()")]
@@ -81,12 +89,16 @@ impl<M: DeserializeOwned> Messages<M> {
     pub(super) async fn subscribe(
         place: Arc<NameInGroup<Topics>>,
         (name, when_slow): Subscriber,
+        beginning: Beginning,
     ) -> Result<Messages<M>, CallError> {
         let hub = place.joined_hub().await?;
         let (id, version) = hub.with(|topics| {
             topics.subscribe(hub.now(), &place.name).inspect(|(id, _)| topics.describe(*id, name, when_slow))
         })?;
         let messages = Messages::of(InTopic { place: place.clone(), id });
+        if beginning == Beginning::AfterMove {
+            hub.with(|topics| topics.add_gap(id));
+        }
         hub.work.notify_one();
         hub.until(|topics, now| Ok(topics.establish(now, &place.name, version).then_some(()))).await?;
         Ok(messages)

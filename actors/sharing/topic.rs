@@ -14,7 +14,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use tokio::task::coop::consume_budget;
 
 use super::{
-    messages::{Gap, Messages, Subscriber},
+    messages::{Beginning, Gap, Messages, Subscriber},
     place::NameInGroup,
     presence::{PresenceChanges, Present, Tracked},
     subscription::Subscription,
@@ -160,7 +160,8 @@ impl<M: DeserializeOwned + 'static> Topic<M> {
     /// [`ErrorKind::UnknownGroup`] if this node is no member of the group, [`ErrorKind::Busy`] if its subscriptions and entries take
     /// 32 MiB already, [`ErrorKind::BadArgument`] if the name is too long, and [`ErrorKind::Stopping`].
     pub fn messages(&self) -> impl Future<Output = Result<Messages<M>, CallError>> + Send + use<M> {
-        Messages::subscribe(self.0.clone(), self.1.clone())
+        let beginning = if crate::runtime::turn::has_moved() { Beginning::AfterMove } else { Beginning::New };
+        Messages::subscribe(self.0.clone(), self.1.clone(), beginning)
     }
 }
 

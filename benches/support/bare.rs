@@ -43,7 +43,7 @@ pub fn role(arguments: &[String]) -> Option<ExitCode> {
         "member" => super::work::chinwag::member(rest),
         "sessions" => super::work::sessions::host(rest[0].parse().expect("a number")),
         "hub" => super::work::sessions::hub(rest[0].parse().expect("a number")),
-        "host of keys" => super::work::keys::host(&rest[0]),
+        "host of keys" => super::work::keys::host(&rest[0], &rest[1]),
         "sender to keys" => super::work::keys::sender(rest[0].parse().expect("a number")),
         "answerer" => super::work::floor::answerer(),
         "relay" => super::work::floor::relay(),

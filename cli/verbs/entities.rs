@@ -2,10 +2,14 @@
 
 use chinwag::{Call, ErrorKind, Gid, Value};
 use clap::{Args, Subcommand};
-use serde::{Deserialize, de::DeserializeOwned};
+use serde::Deserialize;
 use serde_json::json;
 
-use super::{following, offers::offers};
+use super::{
+    following,
+    key_pages::{RangeArgs, print_keys, read},
+    offers::offers,
+};
 use crate::{
     output::{
         escape::{OneLine, plain},
@@ -13,7 +17,7 @@ use crate::{
     },
     verbs::{
         call::{one_line, pretty},
-        client::{Client, ConnectArgs, Failure, print, write},
+        client::{Client, ConnectArgs, Failure, print},
     },
 };
 
@@ -25,7 +29,8 @@ use crate::{
   chinwag entities keys shop cart --prefix 2027/
   chinwag entities show shop cart ada
 
-Without a command, it lists the kinds. `chinwag call` calls entities."
+Without a command, it lists the kinds. `chinwag call` calls entities. `keys`, `show` and `delete` also take the name of actors for each
+key that have a store."
 )]
 pub(crate) struct EntitiesArgs {
     #[command(subcommand)]
@@ -57,15 +62,8 @@ enum EntitiesVerb {
     Keys {
         #[command(flatten)]
         kind: KindArgs,
-        /// Print only the keys that begin with this text
-        #[arg(long, value_name = "TEXT")]
-        prefix: Option<String>,
-        /// Begin after this key
-        #[arg(long, value_name = "KEY")]
-        after: Option<String>,
-        /// Exit after this many keys
-        #[arg(long, value_name = "N")]
-        count: Option<usize>,
+        #[command(flatten)]
+        range: RangeArgs,
     },
     /// Show the state of an entity, its alarm, and the one-way messages that it has yet to deliver
     #[command(alias = "get", after_help = "Examples:\n  chinwag entities show shop cart ada")]
@@ -93,12 +91,6 @@ enum EntitiesVerb {
         /// Key
         key: String,
     },
-}
-
-#[derive(Deserialize)]
-struct Page {
-    keys: Vec<String>,
-    next: Option<String>,
 }
 
 /// What a host says of an entity beside its state. Times are in milliseconds, by the clock of the store.
@@ -134,8 +126,9 @@ struct Failing {
 pub(super) async fn run(EntitiesArgs { verb, connect }: EntitiesArgs) -> Result<(), Failure> {
     match verb.unwrap_or(EntitiesVerb::Ls { connect }) {
         EntitiesVerb::Ls { connect } => list_kinds(connect).await,
-        EntitiesVerb::Keys { kind, prefix, after, count } => {
-            Hosts::of(kind)?.list_keys(&prefix.unwrap_or_default(), after, count.unwrap_or(usize::MAX)).await
+        EntitiesVerb::Keys { kind, range } => {
+            let hosts = Hosts::of(kind)?;
+            print_keys(range, hosts.is_json, async |page| read(hosts.ask("@keys", page).await?)).await
         }
         EntitiesVerb::Show { kind, key } => Hosts::of(kind)?.show(&key).await,
         EntitiesVerb::Drop { kind, key, id } => Hosts::of(kind)?.drop_message(&key, &id).await,
@@ -157,10 +150,6 @@ async fn list_kinds(connect: ConnectArgs) -> Result<(), Failure> {
         }
     }
     if is_json { Ok(()) } else { listing.print() }
-}
-
-fn read<T: DeserializeOwned>(answer: Value) -> Result<T, Failure> {
-    answer.deserialize().map_err(|why| Failure::Refused(format!("the answer of the host cannot be read: {why}")))
 }
 
 /// The hosts of one kind, which any member of their group reaches.
@@ -188,25 +177,6 @@ impl Hosts {
                 Err(Failure::Refused(format!("{kind:?} is not a kind of entities")))
             }
             Err(why) => Err(client.failure(&why).await),
-        }
-    }
-
-    async fn list_keys(&self, prefix: &str, mut after: Option<String>, mut left: usize) -> Result<(), Failure> {
-        let line = |key: &String| {
-            if self.is_json {
-                following::json(Some(&key.as_str().into())) + "\n"
-            } else {
-                format!("{}\n", OneLine(key))
-            }
-        };
-        loop {
-            let Page { keys, next } = read(self.ask("@keys", json!({"prefix": prefix, "after": after})).await?)?;
-            write(&keys.iter().take(left).map(line).collect::<String>())?;
-            after = next;
-            left = left.saturating_sub(keys.len());
-            if after.is_none() || left == 0 {
-                return Ok(());
-            }
         }
     }
 

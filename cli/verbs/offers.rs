@@ -6,7 +6,11 @@ use chinwag::{ErrorKind, Remote, Value, protocol::value::Object};
 use clap::{Args, Subcommand};
 use futures_util::future::join_all;
 
-use super::routes::{self, PutArgs, RemArgs, ServiceKind};
+use super::{
+    key_pages::RangeArgs,
+    routes::{self, PutArgs, RemArgs, ServiceKind},
+    running_keys::{self, NameArgs},
+};
 use crate::{
     output::{
         escape::plain,
@@ -46,6 +50,17 @@ enum OffersVerb {
         #[command(flatten)]
         connect: ConnectArgs,
     },
+    /// Print the keys whose actors run, one on each line
+    #[command(after_help = "Examples:\n  chinwag offers keys chat rooms --prefix lobby/")]
+    Keys {
+        #[command(flatten)]
+        name: NameArgs,
+        #[command(flatten)]
+        range: RangeArgs,
+    },
+    /// Show the keys with the most messages in one second, and those with the longest queues
+    #[command(after_help = "Examples:\n  chinwag offers top chat rooms")]
+    Top(NameArgs),
     /// Offer a service of functions in JavaScript: a call on a group goes to one of the members that offer it
     ///
     /// Each function takes one argument, the message: `chinwag call town math double 4`.
@@ -68,6 +83,8 @@ pub(super) async fn run(args: OffersArgs) -> Result<(), Failure> {
     match args.verb {
         OffersVerb::Ls { connect } => list(connect).await,
         OffersVerb::Get { actor, connect } => get(&actor, connect).await,
+        OffersVerb::Keys { name, range } => running_keys::list(name, range).await,
+        OffersVerb::Top(name) => running_keys::top(name).await,
         OffersVerb::Put(args) => routes::put(args, ServiceKind::Offered).await,
         OffersVerb::Rem(args) => routes::remove(args).await,
     }

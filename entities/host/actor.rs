@@ -15,7 +15,6 @@ use tokio::{
 };
 
 use super::{
-    batches::LOAD_BYTES,
     job::{Call, Job},
     posts::Posts,
     queries,
@@ -28,6 +27,7 @@ use super::{
     turn,
 };
 use crate::{
+    batches::LOAD_BYTES,
     hosts::Mismatch,
     record::State,
     store::{Write, one_for_each},

@@ -18,7 +18,6 @@
 
 mod actor;
 mod answers;
-mod batches;
 mod channels;
 mod confirmation;
 mod courier;

@@ -5,7 +5,6 @@ use std::{rc::Rc, sync::Arc};
 use chinwag::{CallError, ErrorKind, protocol::call::DEFAULT_DEADLINE};
 use futures_util::FutureExt;
 use serde::Serialize;
-use serde_json::value::RawValue;
 use tokio::time::Instant;
 
 use super::{
@@ -16,12 +15,11 @@ use super::{
 };
 use crate::{
     outbox::{Failing, Letter, Outbox},
-    query::{ListKeys, MAX_LISTED, MAX_RENEWED, Observe, Observed, Page, Renew},
+    query::{ListKeys, MAX_RENEWED, Observe, Observed, Page, Renew, Shown},
     record::State,
     store::{StoreError, one_for_each},
     wire::{
-        Envelope, INSPECT, KEYS, OBSERVE, RENEW, Reply, bad_argument, brief, check_name, check_name_of_type,
-        read_plain, unreadable,
+        Envelope, INSPECT, KEYS, OBSERVE, RENEW, Reply, bad_argument, brief, check_name, check_name_of_type, unreadable,
     },
 };
 
@@ -79,25 +77,10 @@ async fn waiting(host: &Host, call: &Envelope) -> Result<impl Serialize, FailedQ
 async fn list_keys(host: &Host, call: &Envelope) -> Result<Page, FailedQuery> {
     let setup = &host.setup;
     let kind = &host.setup.sender.kind;
-    let ListKeys { prefix, after, most } = call.message()?;
-    let after = after.unwrap_or_default();
-    let most = most.unwrap_or(MAX_LISTED);
-    for (what, text) in [("prefix", &prefix), ("key", &after)].into_iter().filter(|(_, text)| !text.is_empty()) {
-        check_name(what, text)?;
-    }
-    if !(1..=MAX_LISTED).contains(&most) {
-        return Err(bad_argument(format!("a page has 1 to {MAX_LISTED} keys, not {most}")).into());
-    }
-    // no key has a NUL, so none is between these two
-    let from = (after + "\u{1}").max(prefix.clone());
+    let asked: ListKeys = call.message()?;
+    let (from, most) = asked.range()?;
     let _turn = host.scans.acquire().await;
-    let Some(mut rows) = setup.ask(STORE, setup.store.backend().list_keys(kind, &from, most)).await? else {
-        let why = format!("the store of {kind} cannot list keys, because its backend does not implement list_keys");
-        return Err(CallError::new(ErrorKind::Unsupported, why).into());
-    };
-    rows.retain(|row| row.key.starts_with(&prefix));
-    let next = if rows.len() >= most { rows.last().map(|last| last.key.clone()) } else { None };
-    Ok(Page { keys: rows.into_iter().filter(|row| row.has_state).map(|row| row.key).collect(), next })
+    Ok(asked.page(kind, setup.ask(STORE, setup.store.backend().list_keys(kind, &from, most)).await?)?)
 }
 
 /// What `@inspect` answers.
@@ -123,22 +106,6 @@ struct Undelivered {
     kind: String,
     message: Shown,
     method: String,
-}
-
-/// A stored text. It is not parsed and written again, which would round wide integers.
-#[derive(Serialize)]
-#[serde(untagged)]
-enum Shown {
-    Json(Box<RawValue>),
-    Text(String),
-}
-
-impl Shown {
-    /// An operator needs to see a damaged text most of all.
-    fn of(text: &str) -> Shown {
-        let json = read_plain(text).ok().and_then(|_| RawValue::from_string(text.to_owned()).ok());
-        json.map_or_else(|| Shown::Text(text.to_owned()), Shown::Json)
-    }
 }
 
 /// Returns `None` for a key that has no state, no alarm and no messages.

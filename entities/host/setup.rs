@@ -8,7 +8,6 @@ use std::{
 
 use chinwag::{CallError, actors::sharing::OpenTopics};
 use chinwag_protocol::sync::Mutex;
-use tokio::time::timeout;
 
 use super::status::{COMMITS, PURGES, STORE, Status, count};
 use crate::{
@@ -18,12 +17,9 @@ use crate::{
     record::State,
     resources::Resources,
     sender::Sender,
-    store::{DueRow, DueRows, Identity, Pending, Store, StoreError, Use},
+    store::{DueRow, DueRows, Identity, Pending, Store, StoreError, Use, in_time},
     wire::{Reply, brief, check_public},
 };
-
-/// How long the store may take. It leaves a call with the default deadline the time to try another host.
-const STORE_TIME: Duration = Duration::from_secs(3);
 
 pub(crate) struct Setup {
     /// The node's sender for this kind.
@@ -85,11 +81,10 @@ impl Setup {
 
     /// Waits for an operation of the store, and notes whether the store works.
     pub(super) async fn ask<T>(&self, subject: &'static str, operation: Pending<'_, T>) -> Result<T, StoreError> {
-        let late = |_| Err(StoreError::new(format!("it has not answered within {STORE_TIME:?}")));
         if self.in_use.lock().is_none() {
             return Err(StoreError::new("the host has ended"));
         }
-        let outcome = match timeout(STORE_TIME, operation).await.unwrap_or_else(late) {
+        let outcome = match in_time(operation).await {
             Ok(_) if self.is_replaced() => Err(StoreError::new("it has been replaced by another one")),
             outcome => outcome,
         };

@@ -4,8 +4,9 @@ use std::{cell::OnceCell, collections::BTreeMap, rc::Rc, sync::Arc};
 
 use sha2::{Digest, Sha256};
 
-use super::{batches::LOAD_BYTES, setup::Setup, status::STORE};
+use super::{setup::Setup, status::STORE};
 use crate::{
+    batches::LOAD_BYTES,
     outbox::Outbox,
     record::version_of,
     store::{Row, StoreError},

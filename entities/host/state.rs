@@ -17,11 +17,12 @@ use tokio::{
 };
 
 use super::{
-    answers::Answers, batches::Batches, channels::Channels, keys::Keys, publishing::Publishing, setup::Setup,
-    snapshot::Snapshot, status::count, tasks::Tasks, watchers::Watchers,
+    answers::Answers, channels::Channels, keys::Keys, publishing::Publishing, setup::Setup, snapshot::Snapshot,
+    status::count, tasks::Tasks, watchers::Watchers,
 };
 use crate::{
     answer::is_refusal,
+    batches::Batches,
     effects::{Effects, Wanted},
     method::{Handled, words_of},
     outbox::Delayed,

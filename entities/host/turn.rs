@@ -35,7 +35,6 @@ use tokio::{
 };
 
 use super::{
-    batches::Failure,
     confirmation, courier,
     job::{Call, Job},
     publishing::Reserved,
@@ -43,6 +42,7 @@ use super::{
     status::count,
 };
 use crate::{
+    batches::Failure,
     effects::Wanted,
     outbox::{ChannelProgress, contents},
     record::Record,

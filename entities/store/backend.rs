@@ -1,6 +1,11 @@
 //! [`Backend`]: what a store has to do.
 
-use std::{pin::Pin, sync::Arc};
+use std::{pin::Pin, sync::Arc, time::Duration};
+
+use tokio::time::timeout;
+
+/// How long the store may take. It leaves a call with the default deadline the time to try another host.
+const STORE_TIME: Duration = Duration::from_secs(3);
 
 /// Why a store has failed.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -69,6 +74,12 @@ pub(super) fn bytes_of_entries(entries: &impl AsRef<[Entry]>) -> usize {
 
 /// An operation of a store. A host drops one that takes too long.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, StoreError>> + Send + 'a>>;
+
+/// Waits for an operation, unless it takes too long.
+pub(crate) async fn in_time<T>(operation: Pending<'_, T>) -> Result<T, StoreError> {
+    let late = |_| Err(StoreError::new(format!("it has not answered within {STORE_TIME:?}")));
+    timeout(STORE_TIME, operation).await.unwrap_or_else(late)
+}
 
 /// What a store keeps of one entity. It returns each field as it got it. Times are milliseconds since 1970, by the clock of the store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -10,10 +10,6 @@ mod postgres;
 #[cfg(feature = "sqlite")]
 mod sqlite;
 
-pub(crate) use self::{
-    backend::one_for_each,
-    handle::{Identity, Use},
-};
 pub use self::{
     backend::{
         Backend, Change, DueRow, DueRows, Entry, EntryChange, ListedKey, Pending, Row, StoreError, Write, Written,
@@ -21,4 +17,8 @@ pub use self::{
     contract::check_backend,
     handle::Store,
     memory::MemoryStore,
+};
+pub(crate) use self::{
+    backend::{in_time, one_for_each},
+    handle::{Identity, Use},
 };

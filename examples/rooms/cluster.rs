@@ -4,10 +4,11 @@ use std::{collections::VecDeque, error::Error, time::Duration};
 
 use actix::prelude::*;
 use actix_web::{App, HttpRequest, HttpResponse, HttpServer, web};
-use chinwag::{Node, NodeHandle, RemoteAddr, TieEnd, takes, tools::shutdown_signal};
+use chinwag::{Draining, ErrorKind, Guest, Guests, Left, Node, NodeHandle, RemoteAddr, takes, tools::shutdown_signal};
+use chinwag_entities::{PerKeyExt as _, Store, Stored as _};
+use futures_util::future::OptionFuture;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use tokio::time::sleep;
 
 use super::page::{self, Visitor};
 
@@ -19,11 +20,7 @@ const LEAVING_TIME: Duration = Duration::from_secs(3);
 
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
-struct Join(RemoteAddr<Session>, TieEnd);
-
-#[derive(Message)]
-#[rtype(result = "()")]
-struct Leave(RemoteAddr<Session>);
+struct Join(Guest<Session>);
 
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
@@ -39,50 +36,47 @@ struct Line {
 #[derive(Default, Serialize, Deserialize)]
 struct Room {
     lines: VecDeque<Line>,
-    sessions: Vec<(RemoteAddr<Session>, TieEnd)>,
+    sessions: Guests<Room, Session>,
 }
 takes!(Room: Join = "join", Say = "say");
 
 impl Actor for Room {
     type Context = Context<Room>;
-
-    fn started(&mut self, context: &mut Context<Room>) {
-        for (session, end) in &self.sessions {
-            end.when_broken(context.address(), Leave(session.clone()));
-        }
-    }
 }
 
 impl Handler<Join> for Room {
     type Result = ();
 
-    fn handle(&mut self, Join(session, end): Join, context: &mut Context<Room>) {
-        if self.lines.iter().all(|line| session.do_send(line.clone()).is_ok()) {
-            end.when_broken(context.address(), Leave(session.clone()));
-            self.sessions.push((session, end));
+    fn handle(&mut self, Join(session): Join, context: &mut Context<Room>) {
+        if self.lines.iter().all(|line| session.address().do_send(line.clone()).is_ok()) {
+            self.sessions.add(session, context);
         }
     }
 }
 
-impl Handler<Leave> for Room {
+impl Handler<Left<Session>> for Room {
     type Result = ();
 
-    fn handle(&mut self, Leave(session): Leave, _: &mut Context<Room>) {
-        self.sessions.retain(|(member, _)| *member != session);
+    fn handle(&mut self, Left(session): Left<Session>, _: &mut Context<Room>) {
+        self.sessions.remove(&session);
     }
 }
 
 impl Handler<Say> for Room {
     type Result = ();
 
-    fn handle(&mut self, Say(text): Say, _: &mut Context<Room>) {
+    fn handle(&mut self, Say(text): Say, context: &mut Context<Room>) {
         let line = Line { number: self.lines.back().map_or(1, |last| last.number + 1), text };
-        // a session that cannot take a line loses its tie, and closes
-        self.sessions.retain(|(session, _)| session.do_send(line.clone()).is_ok());
-        self.lines.push_back(line);
+        self.lines.push_back(line.clone());
         if self.lines.len() > KEPT_LINES {
             self.lines.pop_front();
         }
+        // With a store, nobody hears a line that a crash could lose. Without one, `save` is not supported.
+        context.wait(self.save().into_actor(self).map(move |saved, room, context| match saved {
+            Err(why) if why.kind != ErrorKind::Unsupported => context.stop(),
+            // a session that cannot take a line is removed, and closes
+            _ => room.sessions.retain(|session| session.do_send(line.clone()).is_ok()),
+        }));
     }
 }
 
@@ -98,23 +92,7 @@ impl Actor for Session {
     type Context = Context<Session>;
 
     fn started(&mut self, context: &mut Context<Session>) {
-        let (tie, end) = self.node.tie();
-        context.spawn(async move { tie.broken().await }.into_actor(self).map(|_, _, context| context.stop()));
-        let notice = self.node.drain_notice();
-        let socket = self.socket.clone();
-        // The client closes the socket, so the session reads each line that it has sent. The notice holds the drain until then.
-        let leaving = async move {
-            notice.draining().await;
-            if page::send(socket, json!({"reconnect": true})).await.is_ok() {
-                sleep(LEAVING_TIME).await;
-            }
-        };
-        context.spawn(leaving.into_actor(self).map(|(), _, context| context.stop()));
-        self.node.own_addr(context, |session, me, context| {
-            if me.and_then(|me| session.room.do_send(Join(me, end))).is_err() {
-                context.stop();
-            }
-        });
+        self.node.enter(context, &self.room, Join);
     }
 
     fn stopped(&mut self, _: &mut Context<Session>) {
@@ -131,6 +109,16 @@ impl Handler<Line> for Session {
                 context.stop();
             }
         }));
+    }
+}
+
+impl Handler<Draining> for Session {
+    type Result = ();
+
+    /// The client closes the socket, so the session reads each line that it has sent.
+    fn handle(&mut self, _: Draining, context: &mut Context<Session>) {
+        context.spawn(page::send(self.socket.clone(), json!({"reconnect": true})).into_actor(self).map(|_, _, _| ()));
+        context.run_later(LEAVING_TIME, |_, context| context.stop());
     }
 }
 
@@ -156,10 +144,12 @@ async fn visit(
 }
 
 #[actix::main]
-pub(crate) async fn serve(address: &str, seeds: &str) -> Result<(), Box<dyn Error>> {
+pub(crate) async fn serve(address: &str, seeds: &str, store: Option<&str>) -> Result<(), Box<dyn Error>> {
+    let store = OptionFuture::from(store.map(Store::open)).await.transpose()?;
     let builder = Node::builder().mounted(address).group("chat").per_key(|node| {
         let rooms = node.group("chat").per_key("rooms", |_, _| Room::default()).takes_all();
-        rooms.idle_after(Duration::from_mins(10)).moves_state(std::mem::take, |_, _, room| room)
+        let rooms = rooms.idle_after(Duration::from_mins(10));
+        if let Some(store) = store { rooms.stored(store) } else { rooms.moves() }
     });
     let node = seeds.split(',').fold(builder, |builder, seed| builder.join(seed)).start().await?;
     let mount = node.mount();

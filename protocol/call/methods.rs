@@ -93,6 +93,7 @@ impl Call {
             _ if self.is_protocol() => Rights::PROTOCOL,
             ("status" | "groups" | "routes", "get") | ("gossip", "list") => Rights::READ,
             ("membership", "list") | ("log", "read") | ("comm", "relay") if self.gid.is_local() => Rights::READ,
+            (_, "@busiest") if !self.gid.is_local() => Rights::READ,
             _ => Rights::CALL,
         }
     }

@@ -76,7 +76,9 @@ impl Batch {
 
     /// Returns about how long the reply can be.
     pub fn reply_bytes(&self) -> usize {
-        let is_long = |request: &&Request| matches!(request.question, Question::Meet { .. } | Question::Read { .. });
+        let is_long = |request: &&Request| {
+            matches!(request.question, Question::Meet { .. } | Question::Read { .. } | Question::List { .. })
+        };
         self.requests.iter().filter(is_long).map(bytes_of).sum()
     }
 }
@@ -86,11 +88,13 @@ fn bytes_of(request: &Request) -> usize {
     request.name.len()
         + match &request.question {
             Question::Meet { .. } => PAGE_BYTES,
-            Question::Read { .. } => MAX_PART_BYTES,
+            Question::Read { .. } | Question::List { .. } => MAX_PART_BYTES,
+            Question::Mark | Question::Loads => 0,
             Question::Holds { key, .. }
             | Question::Locate { key, .. }
             | Question::Claim { key }
-            | Question::Discard { key } => key.len(),
+            | Question::Discard { key }
+            | Question::Delete { key } => key.len(),
             Question::Take { key, state, .. } => key.len() + state.bytes().len(),
         }
 }

@@ -39,6 +39,7 @@
 
 mod batch;
 mod host;
+pub mod listing;
 mod names;
 mod view;
 mod wire;
@@ -46,7 +47,10 @@ mod wire;
 pub use self::{
     batch::{Batch, MAX_BATCHES},
     host::{Closing, Config, Failure, Host, NO_HEIR, Origin, Output, Remains, Time},
-    names::{IF_RUNNING_SUFFIX, KeyName, MAX_KEY_BYTES, fact_key, hash_of, listed_method, text_of},
+    names::{
+        DELETE_METHOD, IF_RUNNING_SUFFIX, KeyName, MAX_KEY_BYTES, STORE_METHODS, fact_key, hash_of, listed_method,
+        store_offer_of, text_of,
+    },
     view::{Standing, Statement, View},
     wire::{Answer, Handover, MAX_PART_BYTES, MAX_STATE_BYTES, Question, Request, Term},
 };

@@ -92,6 +92,17 @@ impl fmt::Display for KeyName {
     }
 }
 
+/// The methods by which operators read and delete stored states. They have the messages and the answers of those of entities.
+pub const STORE_METHODS: [&str; 3] = ["@keys", "@inspect", DELETE_METHOD];
+
+/// The one of them that deletes.
+pub const DELETE_METHOD: &str = "@delete";
+
+/// Returns the name of the offer by which each host of a name takes the [`STORE_METHODS`].
+pub fn store_offer_of(name: &str) -> Text {
+    format!("{name}.store").into()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::view::View;
+use super::{
+    listing::{KeyLoad, KeyRange, ListingMark},
+    view::View,
+};
 use crate::{envelope::bytes_of, identity::Nid, packed::Packed, value::Text};
 
 /// The largest state that moves to another host.
@@ -103,19 +106,36 @@ pub enum Question {
         /// The key.
         key: Text,
     },
+    /// Does the same, and also stops the key if it runs, because its stored state has been deleted.
+    Delete {
+        /// The key.
+        key: Text,
+    },
+    /// Begins a page of a [listing](super::listing). The answer is [`Answer::Mark`].
+    Mark,
+    /// Asks for the keys that the host holds, or has given away since a mark. The answer is [`Answer::Listed`] or [`Answer::Refused`].
+    List {
+        /// The keys that are asked for.
+        range: KeyRange,
+        /// The host's answer to [`Question::Mark`].
+        since: ListingMark,
+    },
+    /// Asks for the busiest keys. The driver answers with [`Answer::Loads`].
+    Loads,
 }
 
 impl Question {
     /// Returns the key that it is about.
     pub fn key(&self) -> Option<&Text> {
         match self {
-            Question::Meet { .. } => None,
+            Question::Meet { .. } | Question::Mark | Question::List { .. } | Question::Loads => None,
             Question::Holds { key, .. }
             | Question::Locate { key, .. }
             | Question::Take { key, .. }
             | Question::Read { key, .. }
             | Question::Claim { key }
-            | Question::Discard { key } => Some(key),
+            | Question::Discard { key }
+            | Question::Delete { key } => Some(key),
         }
     }
 }
@@ -161,6 +181,12 @@ pub enum Answer {
     Failed(String),
     /// The host cannot read the state that it was offered, for this reason.
     Unreadable(String),
+    /// How far the host has got with giving keys away.
+    Mark(ListingMark),
+    /// The first keys of a range, in order.
+    Listed(Vec<Text>),
+    /// The busiest keys of the host.
+    Loads(Vec<KeyLoad>),
 }
 
 impl Request {
@@ -174,9 +200,14 @@ impl Request {
             Question::Holds { .. } => Answer::Absent,
             // a later hosting meets the asker first
             Question::Claim { .. } => Answer::Noted,
-            Question::Locate { .. } | Question::Take { .. } | Question::Read { .. } | Question::Discard { .. } => {
-                Answer::Refused
-            }
+            Question::Locate { .. }
+            | Question::Take { .. }
+            | Question::Read { .. }
+            | Question::Discard { .. }
+            | Question::Delete { .. }
+            | Question::Mark
+            | Question::List { .. }
+            | Question::Loads => Answer::Refused,
         }
     }
 }

@@ -270,6 +270,11 @@ impl Topics {
         self.queues.describe(id, name, when_slow);
     }
 
+    /// Tells a subscriber that it may have missed messages.
+    pub fn add_gap(&mut self, id: u64) {
+        self.queues.push_gap(&[id], Gap { publisher: None, missed: None });
+    }
+
     /// Sets the members. A node that is not among them has no peers.
     pub fn set_members(&mut self, now: Duration, members: impl IntoIterator<Item = Nid>) {
         let mut members: BTreeSet<Nid> = members.into_iter().collect();

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use actix::{Actor, Context, Handler, Message};
+use actix::{Actor, AsyncContext as _, Context, Handler, Message};
 use chinwag::{Call, Gid, Offer, Service};
 use serde::{Deserialize, Serialize};
 
@@ -92,4 +92,48 @@ async fn a_request_that_waits_for_a_blocked_thread_is_not_taken_for_a_slow_one()
     let answer = off_thread(move || raw(address, b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")).await;
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
     drop(release);
+}
+
+/// Starts a child that only its timer keeps alive, and that takes a moment to stop.
+struct Parent(mpsc::Sender<()>);
+
+struct Child(mpsc::Sender<()>);
+
+impl Actor for Parent {
+    type Context = Context<Parent>;
+
+    fn started(&mut self, _: &mut Context<Parent>) {
+        Child(self.0.clone()).start();
+    }
+}
+
+impl Handler<Block> for Parent {
+    type Result = bool;
+
+    fn handle(&mut self, _: Block, _: &mut Context<Parent>) -> bool {
+        true
+    }
+}
+
+impl Actor for Child {
+    type Context = Context<Child>;
+
+    fn started(&mut self, context: &mut Context<Child>) {
+        context.run_interval(Duration::from_secs(1), |_, _| {});
+    }
+
+    fn stopped(&mut self, _: &mut Context<Child>) {
+        thread::park_timeout(Duration::from_millis(200));
+        let _ = self.0.send(());
+    }
+}
+
+#[actix::test]
+async fn a_drain_waits_for_the_children_of_an_actor_on_its_own_thread() {
+    let (node, (stopped, has_stopped)) = (node().await, mpsc::channel());
+    let offer = Offer::supervised("parent", move |_| Parent(stopped.clone()));
+    node.offer(offer.on_own_thread().handles::<Block>("block")).await.unwrap();
+    assert_eq!(node.recipient::<Block>(node.addr(), "parent", "block").send(Block(0)).await, Ok(true));
+    node.drain().await;
+    assert_eq!(has_stopped.try_recv(), Ok(()));
 }

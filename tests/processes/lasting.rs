@@ -126,7 +126,12 @@ fn a_script_marks_a_restart_of_its_node_follows_again_and_ends_when_it_unsubscri
     let address = free();
     let node = start(&address, &[]);
     let mut command = Command::new(PROGRAM);
-    command.arg("run").arg(&file).args(["--connect", &address.to_string()]).stdout(Stdio::piped()).stderr(Stdio::null());
+    command
+        .arg("run")
+        .arg(&file)
+        .args(["--connect", &address.to_string()])
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null());
     let mut child = command.spawn().unwrap();
     let shown = StreamReader::start(child.stdout.take().unwrap());
     let _script = OwnedChild::from(child);

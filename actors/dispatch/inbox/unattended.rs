@@ -37,8 +37,8 @@ const MAX_LONE_BYTES: usize = 8 << 10;
 #[derive(Default)]
 struct SortedPost {
     parts: Vec<LetterPart>,
-    /// The names of their methods. The tag of a part is an index of these.
-    methods: Vec<Text>,
+    /// Their methods that are counted apart, each with one of its actors. The tag of a part is an index of these.
+    methods: Vec<(Arc<Offered>, Text)>,
     count: usize,
     bytes: usize,
 }
@@ -46,13 +46,14 @@ struct SortedPost {
 impl SortedPost {
     fn add(&mut self, offered: &Arc<Offered>, method: usize, letters: &[Letter], indices: Range<usize>) {
         let name = &letters[indices.start].method;
-        let tag = match self.methods.iter().position(|known| known == name) {
-            Some(tag) => tag,
-            None => {
-                self.methods.push(name.clone());
-                self.methods.len() - 1
-            }
-        };
+        let tag =
+            match self.methods.iter().position(|(actor, known)| known == name && actor.hosted() == offered.hosted()) {
+                Some(tag) => tag,
+                None => {
+                    self.methods.push((offered.clone(), name.clone()));
+                    self.methods.len() - 1
+                }
+            };
         self.count += indices.len();
         self.bytes += charge_of_all(&letters[indices.clone()]);
         self.parts.push(LetterPart { actor: offered.clone(), method, indices, tag });
@@ -128,7 +129,11 @@ impl Inbox {
         let letters = UnattendedLetters {
             set: Arc::new(LetterSet { letters: post.letters, causes: post.causes }),
             parts: sorted.parts,
-            meters: sorted.methods.iter().map(|method| self.pipeline.meter_of_unnamed(method)).collect(),
+            meters: sorted
+                .methods
+                .iter()
+                .map(|(actor, method)| self.pipeline.meter_of_unnamed(actor, method))
+                .collect(),
             kind: MessageKind::OneWay,
             permit: Some(state.budgets.message_bytes.charge(client_of(call.context.client(), ""), sorted.bytes)),
             context: call.context,

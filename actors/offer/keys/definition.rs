@@ -15,9 +15,11 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     host::{Plan, keep_hosting},
-    instance::{KeyInstance, Moving, Recipe, State, Unwritten},
+    instance::KeyInstance,
+    recipe::{Moving, Recipe, Source, Storing, Unwritten},
     revocable::with_revocable,
     status::{Hostings, KEYS_PART_PREFIX, resume},
+    store::KeyStore,
     threads::Threads,
 };
 use crate::{
@@ -26,7 +28,8 @@ use crate::{
         definition::{AnyOffer, Offer},
         receiver::{Accepts, Named, RemoteMessage},
         singleton::Term,
-        whole_actor::RemoteActor,
+        whole_actor::{RemoteActor, TakenBy},
+        written_state::{Versions, WrittenState},
     },
     runtime::task::spawn,
     service::Scope,
@@ -75,7 +78,7 @@ impl Group {
     ///
     /// # During a partition, each side can run an instance
     ///
-    /// When the partition heals, the instance with the higher term stays, and nothing is merged. See [`PerKey::min_members`].
+    /// When the partition heals, the instance with the higher term stays. See [`PerKey::when_outranked`] and [`PerKey::min_members`].
     ///
     /// ```
     /// # use chinwag_actors::prelude as chinwag;
@@ -147,7 +150,7 @@ impl Group {
             group: self.clone(),
             offer: Offer::new(name.clone(), KeyInstance::new(Arc::default()).0),
             name,
-            recipe: Recipe { construct, moving: None, before_stop: None, idle_after: None },
+            recipe: Recipe::new(construct),
             min_members: 1,
             max_instances: MAX_INSTANCES,
             threads: 0,
@@ -171,6 +174,17 @@ impl Group {
 
 fn as_text<T, E: fmt::Display>(result: Result<T, E>) -> Result<T, String> {
     result.map_err(|why| why.to_string())
+}
+
+fn unwritable(why: impl fmt::Display) -> String {
+    format!("it cannot be written: {why}")
+}
+
+fn read_source<S: DeserializeOwned + 'static>(source: Source, versions: &Versions) -> Result<S, String> {
+    match source {
+        Source::Written(state) => versions.read(state),
+        Source::Unwritten(state) => Ok(*state.downcast().map_err(|_| "its state has another type")?),
+    }
 }
 
 impl<A: Actor<Context = Context<A>>> PerKey<A> {
@@ -253,20 +267,87 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
     {
         let save = move |actor: &mut A| {
             let state = save(actor);
-            Packed::new(&state)
-                .map_err(|why| Unwritten { state: Box::new(state), why: format!("it cannot be written: {why}") })
+            Packed::write(&state).map_err(|why| Unwritten { state: Some(Box::new(state)), why: unwritable(why) })
         };
-        let restore = move |key, term, state| {
-            let state = match state {
-                State::Written(state) => {
-                    state.read_state().map_err(|why| format!("its state cannot be read: {why}"))?
-                }
-                State::Unwritten(state) => *state.downcast().map_err(|_| "its state has another type")?,
-            };
-            Ok(restore(key, term, state).map(as_text).boxed_local())
+        let restore = move |key, term, source, versions: &Versions| {
+            Ok(restore(key, term, read_source(source, versions)?).map(as_text).boxed_local())
         };
-        let discard = |state: &Packed| drop(state.read_state::<S>());
+        let discard = |state: &WrittenState| drop(state.read::<S>());
         self.recipe.moving = Some(Moving { save: Box::new(save), restore: Box::new(restore), discard });
+        self
+    }
+
+    /// Does what [`moves_state`](PerKey::moves_state) does, for an actor that is its own state. Its `stopped` sees the default value.
+    pub fn moves(self) -> PerKey<A>
+    where
+        A: Serialize + DeserializeOwned + Default + Send,
+    {
+        self.moves_state(std::mem::take, |_key, _term, actor| actor)
+    }
+
+    /// Keeps each actor in a store, as JSON, and lets it move. `stored` of the crate `chinwag-entities` calls this with a database, and
+    /// says what is promised. `open` gets the group and the name, and `write` makes the JSON.
+    pub fn stored_in<K: KeyStore>(
+        mut self,
+        open: impl FnOnce(&Group, &str) -> K,
+        write: fn(&A) -> Result<String, String>,
+    ) -> PerKey<A>
+    where
+        A: Serialize + DeserializeOwned,
+    {
+        let store = Arc::new(open(&self.group, &self.name));
+        self.recipe.storing = Some(Storing { store, write, read: Versions::read });
+        let save = |actor: &mut A| Packed::write(actor).map_err(|why| Unwritten { state: None, why: unwritable(why) });
+        let restore =
+            |_key, _term, source, versions: &Versions| Ok(ready(Ok(read_source(source, versions)?)).boxed_local());
+        let discard = |state: &WrittenState| drop(state.read::<A>());
+        self.recipe.moving.get_or_insert(Moving { save: Box::new(save), restore: Box::new(restore), discard });
+        self
+    }
+
+    /// States the version of the state's type, which is 0 by default. `migrate` reads a state with a lower version, whether that has moved or
+    /// was stored. It returns the type that `restore` takes, or the actor if that is its own state.
+    ///
+    /// A state with a higher version, or whose migration fails, cannot be read on this host, and stays as it is.
+    ///
+    /// ```
+    /// # use chinwag_actors::example::*;
+    /// # run(async |node, shop| {
+    /// let shelves = shop.per_key("shelves", |_key, _term| Inventory(0)).handles::<Total>("total");
+    /// let shelves = shelves.moves_state(|shelf| shelf.0, |_key, _term, count| Inventory(count));
+    /// // version 0 had a list of items
+    /// shelves.state_version(1, |old| old.read::<Vec<String>>().map(|items| items.len() as u32)).start().await?;
+    /// # Ok(()) });
+    /// ```
+    pub fn state_version<S: 'static, E: fmt::Display>(
+        mut self,
+        version: u32,
+        migrate: impl Fn(WrittenState) -> Result<S, E> + Send + Sync + 'static,
+    ) -> PerKey<A> {
+        self.recipe.versions = Versions::new(version, migrate);
+        self
+    }
+
+    /// Runs before the `started` of each instance, whether its actor is new, has moved or was stored. It sets the fields that serde skips,
+    /// such as a handle of the node.
+    pub fn before_start(mut self, hook: impl Fn(&mut A, String, Term) + Send + Sync + 'static) -> PerKey<A> {
+        self.recipe.before_start = Some(Box::new(hook));
+        self
+    }
+
+    /// Runs when the [alarm](super::Stored::set_alarm) of a key with a store fires, as a handler does. The actor is saved afterwards.
+    pub fn on_alarm(mut self, hook: impl Fn(&mut A, &mut Context<A>) + Send + Sync + 'static) -> PerKey<A> {
+        self.recipe.on_alarm = Some(Arc::new(hook));
+        self
+    }
+
+    /// Offers the state of an instance that has lost to another one, as after a pause or a partition, to the one that stays. `hook` makes a
+    /// message from the actor after its last one, and the key gets that message. Its handler decides what to keep.
+    pub fn when_outranked<M: TakenBy<A>>(mut self, hook: impl Fn(&mut A) -> M + Send + Sync + 'static) -> PerKey<A> {
+        let group = self.group.clone();
+        let name = self.name.clone();
+        let send = move |actor: &mut A, key: &Text| group.key_addr::<A>(&name, key.clone()).do_send(hook(actor));
+        self.recipe.when_outranked = Some(Box::new(send));
         self
     }
 
@@ -347,8 +428,19 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
         let part_name = format!("{KEYS_PART_PREFIX}{gid}.{name}");
         let config = Config::new(recipe.moving.is_some(), max_instances);
         let saves_state = recipe.before_stop.is_some();
-        let plan =
-            Plan { gid, name, recipe: Arc::new(recipe), saves_state, listed, methods, config, min_members, threads };
+        let store = recipe.storing.as_ref().map(|storing| storing.store.clone());
+        let plan = Plan {
+            gid,
+            name,
+            recipe: Arc::new(recipe),
+            store,
+            saves_state,
+            listed,
+            methods,
+            config,
+            min_members,
+            threads,
+        };
         let of_node = wiring.clone();
         let of_name = hosting.clone();
         wiring.post(Box::pin(async move { drop(spawn(keep_hosting(of_node, plan, of_name))) }))?;

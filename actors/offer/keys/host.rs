@@ -7,7 +7,7 @@ use chinwag_protocol::{
     identity::{Gid, Nid, NodeAddr},
     keys::{
         Answer, Closing, Config, Failure, Host, KeyName, Origin, Output, Question, Remains, Request, Standing,
-        Statement, Term, Time, fact_key, hash_of,
+        Statement, Term, Time, fact_key, hash_of, listing::busiest,
     },
     packed::Packed,
     singleton::{PRESENT, RollCall},
@@ -19,15 +19,18 @@ use tokio::{
 };
 
 use super::{
-    instance::{AnyRecipe, Backlog, Ending, Launch, Prepared, State, Unwritten},
+    instance::{AnyRecipe, Backlog, Ending, Launch, Prepared},
     keeping::Kept,
     pending::PendingKeys,
+    recipe::State,
     status::{Hosting, HostingGoal, Hostings},
+    store::KeyStore,
+    store_tasks::{find_alarms, operators_offer},
     threads::Threads,
 };
 use crate::{
     cluster::offered::Method,
-    offer::parting::until_heard,
+    offer::{keeper::withdraw, parting::until_heard, written_state::Label},
     outbound::keys::ask,
     runtime::{backoff::Backoff, task::spawn},
     wiring::{
@@ -52,6 +55,7 @@ pub(super) struct Plan {
     pub gid: Gid,
     pub name: Text,
     pub recipe: Arc<dyn AnyRecipe>,
+    pub store: Option<Arc<dyn KeyStore>>,
     /// Whether the instances have a `before_stop`.
     pub saves_state: bool,
     /// The names of the messages that the program has listed, and all methods of an instance.
@@ -73,12 +77,16 @@ enum HostEvent {
     /// The machine has taken an answer.
     Answered,
     Present(Nid, Duration),
+    /// The stored alarm of a key is due.
+    Due(Text),
 }
 
 /// What the tasks of one hosting share.
 struct Shared {
     wiring: Arc<NodeWiring>,
     plan: Rc<Plan>,
+    /// The group and the name, for the gates of the instances.
+    hosted: Arc<(Gid, Text)>,
     number: u64,
     machine: RefCell<Host>,
     events: mpsc::UnboundedSender<HostEvent>,
@@ -132,7 +140,11 @@ pub(super) async fn keep_hosting(wiring: Arc<NodeWiring>, plan: Plan, hosting: A
     while !hosting.requests.lock().has_resigned {
         if goal_of(&wiring, &plan.gid, &hosting) == HostingGoal::Host {
             number = wiring.time.time_of_day().max(number + 1);
-            HostTask::new(wiring.clone(), plan.clone(), hosting.clone(), number).run().await;
+            let task = HostTask::new(wiring.clone(), plan.clone(), hosting.clone(), number);
+            match &plan.store {
+                Some(store) => task.run_with(store).await,
+                None => task.run().await,
+            }
             // an error means that the node has ended
             let _ = wiring.set_fact(&fact, None).await;
             if hosting.requests.lock().has_resigned {
@@ -203,7 +215,14 @@ impl HostTask {
         HostTask {
             hosts: Hosts::read(&wiring.cluster, &plan.gid, &plan.name),
             roll_call: RollCall::new(plan.min_members),
-            shared: Rc::new(Shared { wiring, plan, number, machine: RefCell::new(machine), events: tell }),
+            shared: Rc::new(Shared {
+                wiring,
+                hosted: Arc::new((plan.gid.clone(), plan.name.clone())),
+                plan,
+                number,
+                machine: RefCell::new(machine),
+                events: tell,
+            }),
             hosting,
             events,
             goal: None,
@@ -216,6 +235,34 @@ impl HostTask {
             has_quorum,
             blocked_since: None,
         }
+    }
+
+    /// Runs beside the tasks of the keys' store.
+    async fn run_with(self, store: &Arc<dyn KeyStore>) {
+        let shared = self.shared.clone();
+        let Shared { wiring, plan, .. } = &*shared;
+        let saves = self.hosting.saves.clone();
+        let offer = operators_offer(wiring, &plan.gid, &plan.name, store.clone());
+        let service = offer.service();
+        if let Err(why) = offer.begin(wiring).await {
+            log::warn!(target: "chinwag::keys", cause:% = why; "operators do not reach the store of {} here: {why}", plan.name);
+        }
+        let hosting = async {
+            tokio::select! {
+                biased;
+                () = self.run() => {}
+                never = find_alarms(&**store, &saves, |key| shared.tell(HostEvent::Due(key))) => never,
+            }
+        };
+        // the store needs a turn first
+        tokio::select! {
+            biased;
+            () = store.serve() => {}
+            () = hosting => {}
+        }
+        store.close().await;
+        // an error means that the node has ended
+        let _ = withdraw(wiring, service).await;
     }
 
     /// Runs until the host has given up its last key.
@@ -339,7 +386,13 @@ impl HostTask {
             return;
         }
         let Request { hosting, question, .. } = &asked.request;
-        let answer = self.shared.machine.borrow_mut().answer(self.shared.time(), asked.from, *hosting, question);
+        let time = self.shared.time();
+        let answer = if *question == Question::Loads {
+            let loads = self.instances.iter().map(|(key, (_, kept))| kept.load(key, time.now)).collect();
+            Answer::Loads(busiest(loads, |load| load))
+        } else {
+            self.shared.machine.borrow_mut().answer(time, asked.from, *hosting, question)
+        };
         if matches!(answer, Answer::Part(_)) {
             self.shared.wiring.stage.note_progress();
         }
@@ -369,6 +422,11 @@ impl HostTask {
                 }
             }
             HostEvent::Answered => {}
+            // only the key's owner starts it, and it hears of the alarm, too
+            HostEvent::Due(key) => {
+                let locate = Question::Locate { key, may_start: true, waited: Duration::ZERO };
+                shared.machine.borrow_mut().answer(shared.time(), shared.wiring.me.key(), None, &locate);
+            }
             HostEvent::Present(member, asked) => {
                 self.roll_call.answered(member, asked);
                 self.call_roll();
@@ -380,7 +438,7 @@ impl HostTask {
         self.instances.remove(&key);
         let remains = match ending {
             Ending::State(state) => return self.parting.push((key, state)),
-            Ending::Unwritten(Unwritten { state, why }) => {
+            Ending::Unwritten(state, why) => {
                 if !self.shared.machine.borrow().is_draining() {
                     log::warn!(target: "chinwag::keys", "the state of {} stays here, and a drain would lose it: {why}", self.name_of(&key));
                 }
@@ -397,6 +455,9 @@ impl HostTask {
                 Remains::Nothing
             }
             Ending::Backlog(backlog) => {
+                if let Some(why) = &backlog.loss {
+                    self.report_loss(&key, why);
+                }
                 self.backlogs.insert(key.clone(), backlog);
                 Remains::Backlog
             }
@@ -468,7 +529,10 @@ impl HostTask {
                     self.pending.add(shared.wiring.time.now(), &key, "without a host that can use its state");
                 }
                 Output::Lost(key, why, state) => {
-                    self.report_loss(&key, &why);
+                    let row = state.as_ref().and_then(|state| Label::detach(state).ok()?.0.row);
+                    if !row.is_some_and(|row| row.is_saved) {
+                        self.report_loss(&key, &why);
+                    }
                     self.unwritten.remove(&key);
                     if let Some(state) = state {
                         shared.plan.recipe.discard(&shared.wiring, &state);
@@ -500,6 +564,7 @@ impl HostTask {
             term,
             state,
             backlog: self.backlogs.remove(&key),
+            saves: self.hosting.saves.clone(),
             started,
             ask_to_close: Box::new(move |closing| {
                 drop(events.send(HostEvent::WantsToClose(own_key.clone(), term, closing)))
@@ -507,7 +572,7 @@ impl HostTask {
             order: ordered,
         });
         shared.plan.threads.spawn(hash_of(&key), task);
-        let kept = Rc::new(Kept::new(address, unanswered, order));
+        let kept = Rc::new(Kept::new(address, unanswered, order, shared.wiring.time.now()));
         self.instances.insert(key.clone(), (term, kept.clone()));
         spawn(async move {
             match starting.await.unwrap_or_else(|_| Err(Failure::Transient("its thread has ended".to_owned()))) {
@@ -566,7 +631,7 @@ impl HostTask {
 }
 
 async fn open(shared: &Shared, key: Text, term: Term, kept: &Kept) {
-    let address = kept.open(&shared.wiring, shared.plan.methods.clone()).await;
+    let address = kept.open(&shared.wiring, shared.hosted.clone(), shared.plan.methods.clone()).await;
     shared.tell(HostEvent::Opened(key, term, address.map_err(|why| Failure::Transient(why.message))));
 }
 

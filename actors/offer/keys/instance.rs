@@ -6,31 +6,38 @@ use std::{
     future::poll_fn,
     panic::{AssertUnwindSafe, catch_unwind},
     pin::pin,
+    rc::Rc,
     sync::Arc,
     task::Poll,
     time::Duration,
 };
 
 use actix::{
-    Actor, ActorContext as _, ActorFutureExt as _, AsyncContext as _, Context, Handler, Message,
+    Actor, ActorContext as _, Addr, Context, Handler, Message,
     dev::{
         Envelope, SendError,
         channel::{AddressReceiver, AddressSender, channel},
     },
-    fut::wrap_future,
 };
 use chinwag_protocol::{
     keys::{Closing, Failure, KeyName, NO_HEIR, Term},
     packed::Packed,
-    value::Text,
+    sync::Mutex,
 };
-use futures_util::{FutureExt as _, future::LocalBoxFuture};
+use futures_util::FutureExt as _;
 use tokio::{
     sync::oneshot,
     time::{Instant, sleep_until, timeout_at},
 };
 
-use super::{threads::MakeTask, unanswered::UnansweredMessages};
+use super::{
+    persisting::Persistence,
+    recipe::{Constructed, Moving, Recipe, State, Unwritten},
+    saving::{SaveFigures, Saver},
+    store::{Claim, SaveError},
+    threads::MakeTask,
+    unanswered::UnansweredMessages,
+};
 use crate::{
     cluster::offered::AnyAddress,
     delivery::Sent,
@@ -38,13 +45,14 @@ use crate::{
         receiver::{Accepts, Erased, Instance},
         supervision::ANSWERING_TIME,
         whole_actor::ActorAddress,
+        written_state::Label,
     },
     runtime::{
         instance::{ActorInstance, InstanceEnd},
-        last_words::{as_last_words, with_last_words},
+        last_words::with_last_words,
         lasting_mailbox::LastingMailbox,
         residents::{Dismissal, Residence, Resident},
-        turn::KeyTurn,
+        turn::{KeyTurn, lent},
     },
     wiring::{caller::Caller, node_wiring::NodeWiring, reading::reading_as, stage::Stage},
 };
@@ -107,43 +115,6 @@ where
     }
 }
 
-/// The future of an actor, or of why there is none.
-pub(super) type Constructing<A> = LocalBoxFuture<'static, Result<A, String>>;
-
-type Construct<A> = dyn Fn(String, Term) -> Constructing<A> + Send + Sync;
-type Save<A> = dyn Fn(&mut A) -> Result<Packed, Unwritten> + Send + Sync;
-type Restore<A> = dyn Fn(String, Term, State) -> Result<Constructing<A>, String> + Send + Sync;
-type Hook<A> = dyn Fn(&mut A) -> LocalBoxFuture<'static, Result<(), String>> + Send + Sync;
-
-/// How a state leaves one instance, and enters the next.
-pub(super) struct Moving<A> {
-    pub save: Box<Save<A>>,
-    /// An error means that the state cannot be read.
-    pub restore: Box<Restore<A>>,
-    /// Reads a state, and drops it.
-    pub discard: fn(&Packed),
-}
-
-/// What `save` has returned.
-pub(super) enum State {
-    Written(Packed),
-    Unwritten(Box<dyn Any + Send>),
-}
-
-/// A state that cannot be written, and so can only start an instance on the same host.
-pub(super) struct Unwritten {
-    pub state: Box<dyn Any + Send>,
-    pub why: String,
-}
-
-/// What the program has given for the instances of a name.
-pub(super) struct Recipe<A> {
-    pub construct: Box<Construct<A>>,
-    pub moving: Option<Moving<A>>,
-    pub before_stop: Option<Box<Hook<A>>>,
-    pub idle_after: Option<Duration>,
-}
-
 /// A recipe without the type of its actor.
 pub(super) trait AnyRecipe: Send + Sync {
     fn prepare(self: Arc<Self>, launch: Launch) -> Prepared;
@@ -159,6 +130,7 @@ pub(super) struct Launch {
     pub term: Term,
     pub state: Option<State>,
     pub backlog: Option<Backlog>,
+    pub saves: Arc<Mutex<SaveFigures>>,
     /// Gets the outcome of the constructor, and of `started`.
     pub started: oneshot::Sender<Result<(), Failure>>,
     /// Asks the host to close the instance.
@@ -186,6 +158,8 @@ pub(super) struct Backlog {
     /// A `Vec<Envelope<A>>`.
     messages: Box<dyn Any + Send>,
     unanswered: Arc<UnansweredMessages>,
+    /// Why the actor's last changes are lost, if it has a store.
+    pub loss: Option<String>,
 }
 
 /// What an instance has left.
@@ -193,7 +167,8 @@ pub(super) enum Ending {
     Nothing,
     Backlog(Backlog),
     State(Packed),
-    Unwritten(Unwritten),
+    /// Its state cannot be written for this reason.
+    Unwritten(Box<dyn Any + Send>, String),
     /// Its state should have moved or been saved, and was not.
     Lost(String),
     /// It has stopped before its first message. A further instance would probably do the same.
@@ -204,17 +179,18 @@ impl<A: Actor<Context = Context<A>>> AnyRecipe for Recipe<A> {
     fn prepare(self: Arc<Recipe<A>>, launch: Launch) -> Prepared {
         let unanswered = launch.backlog.as_ref().map_or_else(Arc::default, |backlog| backlog.unanswered.clone());
         let (address, receiver) = KeyInstance::<A>::new(unanswered.clone());
+        let own = Addr::new(address.sender.clone());
         Prepared {
             address: Box::new(move || Box::new(Erased(address.clone()))),
             unanswered: unanswered.clone(),
-            task: Box::new(move || Box::pin(live(self, launch, receiver, unanswered))),
+            task: Box::new(move || Box::pin(live(self, launch, own, receiver, unanswered))),
         }
     }
 
     fn discard(&self, wiring: &Arc<NodeWiring>, state: &Packed) {
-        if let Some(Moving { discard, .. }) = &self.moving {
+        if let (Some(Moving { discard, .. }), Ok((_, state))) = (&self.moving, Label::detach(state)) {
             // the ties in a state that cannot be read break when their time is over
-            let _ = catch_unwind(AssertUnwindSafe(|| reading_as(Caller::new(wiring.clone()), || discard(state))));
+            let _ = catch_unwind(AssertUnwindSafe(|| reading_as(Caller::new(wiring.clone()), || discard(&state))));
         }
     }
 }
@@ -225,6 +201,8 @@ struct Life<A: Actor<Context = Context<A>>> {
     actor: ActorInstance<A>,
     /// What the code of the actor can learn of its key.
     turn: KeyTurn,
+    /// Set if the key has a store.
+    persistence: Option<Box<Persistence<A>>>,
     dismissal: Arc<Dismissal>,
     unanswered: Arc<UnansweredMessages>,
     /// How many messages it had taken when it last took one, and when that was.
@@ -237,18 +215,31 @@ struct Life<A: Actor<Context = Context<A>>> {
 async fn live<A: Actor<Context = Context<A>>>(
     recipe: Arc<Recipe<A>>,
     launch: Launch,
+    own: Addr<A>,
     receiver: AddressReceiver<A>,
     unanswered: Arc<UnansweredMessages>,
 ) {
-    let Launch { wiring, name, term, state, backlog, started, ask_to_close, mut order } = launch;
+    let Launch { wiring, name, term, state, backlog, saves, started, ask_to_close, mut order } = launch;
     let is_new = state.is_none();
     let may_start = true;
     let turn = KeyTurn::new(name.service(may_start));
+    turn.lend(Rc::new(own));
     // the boxes keep the task small while it waits for messages
-    let actor = match Box::pin(construct(&recipe, &wiring, &turn, name.key, term, state)).await {
-        Ok(actor) => actor,
+    let constructing = Box::pin(construct(&recipe, &wiring, &turn, &name.key, term, state));
+    let Constructed { actor, claim, alarm } = match constructing.await {
+        Ok(constructed) => constructed,
         Err(why) => return drop(started.send(Err(why))),
     };
+    let ask_to_close: Rc<dyn Fn(Closing)> = Rc::new(ask_to_close);
+    let persistence = claim.zip(recipe.storing.as_ref()).map(|(Claim { snapshot, lineage, mut row }, storing)| {
+        let saver = Rc::new(Saver::new(name, saves, storing.write, recipe.versions.current, snapshot));
+        saver.alarm.set(alarm);
+        if let Ok(json) = saver.to_json(&actor) {
+            row.note_loaded(json);
+        }
+        turn.lend(saver.clone());
+        Box::new(Persistence::new(saver, lineage, row, recipe.on_alarm.clone(), ask_to_close.clone()))
+    });
     let dismissal = Dismissal::new(Residence::Managed);
     let mut mailbox =
         LastingMailbox::new(receiver, Some(Resident::new(wiring.stage.residents.clone(), dismissal.clone())));
@@ -256,11 +247,12 @@ async fn live<A: Actor<Context = Context<A>>>(
         mailbox.inherit(*messages);
     }
     let actor = ActorInstance::new(|| actor, mailbox);
+    let active_at = Instant::now();
     let mut life =
-        Life { recipe, actor, turn, dismissal, unanswered, taken: 0, active_at: Instant::now(), awaited_by: None };
+        Life { recipe, actor, turn, persistence, dismissal, unanswered, taken: 0, active_at, awaited_by: None };
     // an error means that the node has ended, and so does the order
     let _ = started.send(Ok(()));
-    let (ended, ending) = match life.serve(&wiring, &mut order, &*ask_to_close).await {
+    let (ended, finished) = match life.serve(&wiring, &mut order, &*ask_to_close).await {
         Ok(None) => return,
         Ok(Some(Order { name, closing, ended })) => (ended, Box::pin(life.finish(&wiring, name, closing)).await),
         Err(end) => {
@@ -269,34 +261,27 @@ async fn live<A: Actor<Context = Context<A>>>(
             (ended, Err(end))
         }
     };
-    let ending = match ending {
+    let ending = match finished {
         Ok(ending) => ending,
-        Err(end) => life.remains_of(end, is_new).await,
+        Err(end) => Box::pin(life.remains_of(end, is_new)).await,
     };
     drop(life);
     let _ = ended.send(ending);
 }
 
-async fn construct<A>(
+async fn construct<A: Actor<Context = Context<A>>>(
     recipe: &Recipe<A>,
     wiring: &Arc<NodeWiring>,
     turn: &KeyTurn,
-    key: Text,
+    key: &str,
     term: Term,
     state: Option<State>,
-) -> Result<A, Failure> {
-    turn.set_moving(state.is_some());
-    let constructing = async {
-        let key = key.to_string();
-        let constructing = match (state, &recipe.moving) {
-            (Some(state), Some(Moving { restore, .. })) => {
-                reading_as(Caller::new(wiring.clone()), || restore(key, term, state))
-            }
-            (Some(_), None) => Err("this host takes no states, because it lacks `moves_state`".to_owned()),
-            (None, _) => Ok((recipe.construct)(key, term)),
-        };
-        constructing.map_err(Failure::Unreadable)?.await.map_err(Failure::Transient)
-    };
+) -> Result<Constructed<A>, Failure> {
+    if state.is_some() {
+        turn.set_moving(true);
+        turn.set_moved();
+    }
+    let constructing = recipe.make(Caller::new(wiring.clone()), key, term, state);
     let mut constructing = pin!(AssertUnwindSafe(constructing).catch_unwind());
     let constructed = poll_fn(|task| turn.within(|| constructing.poll_unpin(task))).await;
     turn.set_moving(false);
@@ -308,8 +293,16 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
     async fn run_until<T>(&mut self, other: impl Future<Output = T>) -> Result<T, InstanceEnd<A>> {
         let mut other = pin!(other);
         poll_fn(|task| {
-            if let Poll::Ready(end) = self.turn.within(|| self.actor.poll_unpin(task)) {
+            let last_look = |actor: &A| {
+                if let Some(persistence) = &self.persistence {
+                    persistence.saver.seal(actor);
+                }
+            };
+            if let Poll::Ready(end) = self.turn.within(|| self.actor.poll_with(task, last_look)) {
                 return Poll::Ready(Err(end));
+            }
+            if let Some(persistence) = &mut self.persistence {
+                persistence.poll(task, &mut self.actor);
             }
             if self.actor.taken() != self.taken {
                 self.taken = self.actor.taken();
@@ -346,7 +339,8 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
                 return Ok(order);
             }
             if self.active_at == since && since.elapsed() >= patience {
-                if self.unanswered.work.unfinished() == 0 && !self.turn.is_held() {
+                let is_unsaved = self.persistence.as_ref().is_some_and(|persistence| persistence.saver.is_behind());
+                if self.unanswered.work.unfinished() == 0 && !self.turn.is_held() && !is_unsaved {
                     ask_to_close(Closing::Idle);
                 }
                 // a host that lacks its members keeps the instance
@@ -367,7 +361,8 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
                 step(actor, context, done);
             }
         };
-        self.actor.enqueue(Box::new(step)).await;
+        let mut step = Some(step);
+        poll_fn(|task| Poll::Ready(step.take().map(|step| self.actor.enqueue(task, Box::new(step))))).await;
         result
     }
 
@@ -386,24 +381,33 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
         let answered = timeout_at(wiring.time.clock.after(ANSWERING_TIME), unanswered.work.until_idle());
         let _ = self.run_until(answered).await?;
         let recipe = self.recipe.clone();
+        let recipe_has_store = recipe.storing.is_some();
         let mut ending = Ending::Nothing;
         if recipe.before_stop.is_some() && closing != Closing::Outranked {
             let recipe = recipe.clone();
             let saved = self.after_mailbox(move |actor, context, done| recipe.run_hook(actor, context, done)).await;
             match self.run_until(saved).await? {
-                Ok(Err(why)) if closing == Closing::Moving => {
-                    log::warn!(target: "chinwag::keys", cause:% = why; "`before_stop` has failed for {name}, whose state moves: {why}");
+                Ok(Err(why)) if closing == Closing::Moving || recipe_has_store => {
+                    log::warn!(target: "chinwag::keys", cause:% = why; "`before_stop` has failed for {name}, whose state is kept: {why}");
                 }
                 Ok(Err(why)) => ending = Ending::Lost(format!("`before_stop` has failed: {why}")),
                 Ok(Ok(())) | Err(_) => {}
             }
-        } else if recipe.moving.is_some() && closing == Closing::Draining {
+        } else if recipe.moving.is_some() && !recipe_has_store && closing == Closing::Draining {
             ending = Ending::Lost(NO_HEIR.to_owned());
         }
         wiring.stage.note_progress();
         self.turn.set_moving(closing == Closing::Moving);
         let last_step = move |actor: &mut A, context: &mut Context<A>, done: oneshot::Sender<_>| {
+            if let (Closing::Outranked, Some(hook)) = (closing, &recipe.when_outranked)
+                && let Err(why) = with_last_words(|| hook(actor, &name.key))
+            {
+                log::warn!(target: "chinwag::keys", cause:% = why; "the state of {name} does not reach the instance that stays: {why}");
+            }
             let moving = recipe.moving.as_ref().filter(|_| closing == Closing::Moving);
+            if let (Some(_), Some(saver)) = (moving, lent::<Saver<A>>()) {
+                saver.seal(actor);
+            }
             let _ = done.send(moving.map(|Moving { save, .. }| save(actor)));
             // no timer and no message may change the state from now on
             context.terminate();
@@ -411,44 +415,52 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
         let mut state = self.after_mailbox(last_step).await;
         self.dismissal.request();
         let Err(end) = self.run_until(std::future::pending::<!>()).await;
-        match state.try_recv() {
-            Ok(Some(Ok(state))) => Ok(Ending::State(state)),
-            Ok(Some(Err(unwritten))) => Ok(Ending::Unwritten(unwritten)),
-            Ok(None) => Ok(ending),
-            Err(_) if matches!(end, InstanceEnd::Panicked(_)) => {
-                Ok(Ending::Lost("it has panicked while it stopped".to_owned()))
+        let ending = match state.try_recv() {
+            Ok(Some(Ok(state))) => {
+                // the label says whether this has failed
+                let _ = self.save_last_state(Closing::Moving).await;
+                let row = self.persistence.as_ref().map(|persistence| persistence.label());
+                return Ok(Ending::State(Label { version: self.recipe.versions.current, row }.attach(state)));
             }
-            Err(_) => Err(end),
+            Ok(Some(Err(_))) if recipe_has_store => Ending::Nothing,
+            Ok(Some(Err(Unwritten { state: Some(state), why }))) => Ending::Unwritten(state, why),
+            Ok(Some(Err(Unwritten { state: None, why }))) => Ending::Lost(why),
+            Ok(None) => ending,
+            Err(_) if matches!(end, InstanceEnd::Panicked(_)) => {
+                Ending::Lost("it has panicked while it stopped".to_owned())
+            }
+            Err(_) => return Err(end),
+        };
+        let closing = if closing == Closing::Moving { Closing::Stopped } else { closing };
+        Ok(self.save_last_state(closing).await.map_or_else(Ending::Lost, |()| ending))
+    }
+
+    /// Waits until the store, if there is one, has the last state of an actor that has ended. An error says why changes are lost.
+    async fn save_last_state(&mut self, closing: Closing) -> Result<(), String> {
+        let Some(persistence) = &mut self.persistence else { return Ok(()) };
+        match persistence.finish(closing).await {
+            // the host has counted that
+            Err(SaveError::Outranked) if closing == Closing::Outranked => {}
+            Err(SaveError::Outranked) => persistence.saver.note_outranked(),
+            saved => saved.map_err(|why| format!("its last changes are not saved: {why}"))?,
         }
+        Ok(())
     }
 
     /// Returns what an actor has left that has stopped by itself. One that `is_new` has not come from another host.
     async fn remains_of(&mut self, end: InstanceEnd<A>, is_new: bool) -> Ending {
+        let has_just_started = self.active_at.elapsed() < FIRST_MESSAGE_TIME;
+        let loss = self.save_last_state(Closing::Stopped).await.err();
         let (InstanceEnd::Stopped(Some(mailbox)) | InstanceEnd::Panicked(mailbox)) = end else {
-            return Ending::Nothing;
+            return loss.map_or(Ending::Nothing, Ending::Lost);
         };
         let (taken, messages) = mailbox.into_rest().await;
-        if taken == 0 && is_new && self.active_at.elapsed() < FIRST_MESSAGE_TIME {
+        if taken == 0 && is_new && has_just_started {
             Ending::StoppedAtOnce
         } else if self.unanswered.revoke_until_start(messages.len()) {
-            Ending::Backlog(Backlog { messages: Box::new(messages), unanswered: self.unanswered.clone() })
+            Ending::Backlog(Backlog { messages: Box::new(messages), unanswered: self.unanswered.clone(), loss })
         } else {
-            Ending::Nothing
+            loss.map_or(Ending::Nothing, Ending::Lost)
         }
-    }
-}
-
-impl<A: Actor<Context = Context<A>>> Recipe<A> {
-    /// Runs `before_stop`. The actor handles nothing else meanwhile, and a node that drains still takes what the hook sends.
-    fn run_hook(&self, actor: &mut A, context: &mut Context<A>, done: oneshot::Sender<Result<(), String>>) {
-        let Some(hook) = &self.before_stop else { return };
-        let panicked = || Err("it has panicked".to_owned());
-        let Ok(saving) = catch_unwind(AssertUnwindSafe(|| with_last_words(|| hook(actor)))) else {
-            return drop(done.send(panicked()));
-        };
-        let saving = AssertUnwindSafe(as_last_words(saving))
-            .catch_unwind()
-            .map(move |saved| saved.unwrap_or_else(|_| panicked()));
-        context.wait(wrap_future::<_, A>(saving).map(|saved, _, _| drop(done.send(saved))));
     }
 }

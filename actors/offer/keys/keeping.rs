@@ -1,10 +1,15 @@
 //! [`Kept`]: an instance of a key as the node's thread has it: an unnamed actor with a gate.
 
-use std::sync::{Arc, atomic::Ordering};
+use std::{
+    cell::Cell,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use chinwag_protocol::{
     call::CallError,
-    keys::{Closing, KeyName},
+    identity::Gid,
+    keys::{Closing, KeyName, listing::KeyLoad},
     value::Text,
 };
 use tokio::sync::{Mutex, oneshot};
@@ -14,17 +19,22 @@ use super::{
     unanswered::UnansweredMessages,
 };
 use crate::{
-    cluster::offered::{AnyAddress, Method, Offered},
+    cluster::offered::{AnyAddress, Gate, Method, Offered},
     wiring::{
         messages::{AddOffer, RemoveOffer},
         node_wiring::NodeWiring,
     },
 };
 
+/// The shortest time over which the messages of a key are counted for its rate.
+const RATE_TIME: Duration = Duration::from_millis(500);
+
 /// An instance that has been launched.
 pub(super) struct Kept {
     address: Box<dyn Fn() -> Box<dyn AnyAddress>>,
     unanswered: Arc<UnansweredMessages>,
+    /// When its messages were last counted, their number then, and their rate until then.
+    counted: Cell<(Duration, u64, u64)>,
     /// Its steps take the lock in turn, so they keep their order.
     state: Mutex<KeptState>,
 }
@@ -39,16 +49,34 @@ impl Kept {
         address: Box<dyn Fn() -> Box<dyn AnyAddress>>,
         unanswered: Arc<UnansweredMessages>,
         order: oneshot::Sender<Order>,
+        now: Duration,
     ) -> Kept {
-        Kept { address, unanswered, state: Mutex::new(KeptState { offered: None, order: Some(order) }) }
+        let counted = Cell::new((now, unanswered.total(), 0));
+        Kept { address, unanswered, counted, state: Mutex::new(KeptState { offered: None, order: Some(order) }) }
     }
 
     pub(super) fn is_answering(&self) -> bool {
         self.unanswered.work.unfinished() > 0
     }
 
+    pub(super) fn load(&self, key: &Text, now: Duration) -> KeyLoad {
+        let (since, before, mut per_second) = self.counted.get();
+        let time = now.saturating_sub(since);
+        if time >= RATE_TIME {
+            let total = self.unanswered.total();
+            per_second = ((total - before) as f64 / time.as_secs_f64()).round() as u64;
+            self.counted.set((now, total, per_second));
+        }
+        KeyLoad { key: key.clone(), per_second, waiting: self.unanswered.work.unfinished() as u64 }
+    }
+
     /// Offers the instance under a new name, and returns that. A name that has refused a message never takes one again.
-    pub(super) async fn open(&self, wiring: &NodeWiring, methods: Arc<[Method]>) -> Result<Text, CallError> {
+    pub(super) async fn open(
+        &self,
+        wiring: &NodeWiring,
+        hosted: Arc<(Gid, Text)>,
+        methods: Arc<[Method]>,
+    ) -> Result<Text, CallError> {
         let mut state = self.state.lock().await;
         if let Some(former) = state.offered.take() {
             close_gate(wiring, &former).await;
@@ -56,7 +84,7 @@ impl Kept {
         }
         let name = wiring.draw_name();
         let mut offered = Offered::new(name.clone(), (self.address)(), methods);
-        offered.gate = Some(Box::default());
+        offered.gate = Some(Box::new(Gate::new(hosted)));
         let offered = Arc::new(offered);
         let added = offered.clone();
         wiring.actors.routes.deliver(AddOffer(Box::new(move || (added, Box::new(|| {}))))).await??;
@@ -88,7 +116,7 @@ impl Kept {
         let ending = ending.await.unwrap_or_else(|_| Ending::Lost("its thread has ended".to_owned()));
         if let Some(offered) = offered {
             // a monitor that hears of a withdrawal looks for the next instance
-            offered.has_stopped.store(!matches!(ending, Ending::State(_) | Ending::Unwritten(_)), Ordering::Relaxed);
+            offered.has_stopped.store(!matches!(ending, Ending::State(_) | Ending::Unwritten(..)), Ordering::Relaxed);
             // an error means that the node has ended
             let _ = wiring.actors.routes.deliver(RemoveOffer(offered.name.clone())).await;
         }

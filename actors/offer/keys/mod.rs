@@ -4,6 +4,7 @@
 //! group.per_key("rooms", …).start()   states `keys/GID/rooms`, and starts the task of the name     host.rs
 //! a sender locates a key              constructs an instance, and offers it as an unnamed actor    keeping.rs, instance.rs
 //! it is idle, stops, or has to move   closes its gate, lets it finish its mailbox, and takes its state
+//! it has a store                      loads its state, and saves each change                         persisting.rs, saving.rs
 //! ```
 //!
 //! [`chinwag_protocol::keys`] decides, and `outbound/keys/` is the sender's side.
@@ -13,11 +14,22 @@ mod host;
 mod instance;
 mod keeping;
 mod pending;
+mod persisting;
+mod recipe;
 mod revocable;
+mod saving;
 mod status;
+mod store;
+mod store_tasks;
+mod stored;
 mod threads;
 mod unanswered;
 
 pub(super) use self::status::Hostings;
 pub(crate) use self::status::KEYS_PART_PREFIX;
-pub use self::{definition::PerKey, instance::KeyInstance};
+pub use self::{
+    definition::PerKey,
+    instance::KeyInstance,
+    store::{Claim, KeyRow, KeyStore, SaveError, Snapshot},
+    stored::Stored,
+};

@@ -15,6 +15,7 @@ use chinwag_protocol::{
 use futures_util::FutureExt as _;
 use tokio::sync::Notify;
 
+use super::saving::SaveFigures;
 use crate::{
     lifecycle::{Part, PartReport, Progress},
     runtime::watch,
@@ -76,6 +77,7 @@ pub(crate) struct Hosting {
     pub(super) requests: Mutex<HostRequests>,
     pub(super) has_requests: Notify,
     pub(super) figures: watch::Sender<Figures>,
+    pub(super) saves: Arc<Mutex<SaveFigures>>,
 }
 
 impl Hosting {
@@ -205,14 +207,17 @@ impl Part for KeysPart {
     fn report(&self, report: &mut PartReport) {
         let Some(hosting) = self.hostings.find(&self.fact) else { return };
         let figures = hosting.figures.borrow().clone();
+        let saves = hosting.saves.lock();
         report.holds("instances", figures.held, figures.max_instances);
         report.count("starts", figures.starts);
         report.count("failedStarts", figures.failed_starts);
         report.count("moves", figures.moves);
         report.count("lostStates", figures.lost);
         report.count("unreadableStates", figures.unreadable);
-        report.count("outrankedStates", figures.outranked);
-        if let Some(trouble) = figures.trouble {
+        report.count("outrankedStates", figures.outranked + saves.outranked);
+        report.count("saves", saves.saves);
+        report.count("failedSaves", saves.failed);
+        if let Some(trouble) = saves.trouble().or(figures.trouble) {
             report.trouble(trouble);
         }
     }

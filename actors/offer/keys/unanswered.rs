@@ -5,7 +5,7 @@
 
 use std::{
     collections::VecDeque,
-    sync::atomic::{AtomicUsize, Ordering},
+    sync::atomic::{AtomicU64, AtomicUsize, Ordering},
 };
 
 use chinwag_protocol::sync::Mutex;
@@ -19,6 +19,8 @@ pub(super) struct UnansweredMessages {
     pub work: Work,
     /// How many have ever come that may start the key.
     starting: AtomicUsize,
+    /// How many have ever come.
+    total: AtomicU64,
     /// Those that start nothing, each with that count at its arrival, and with what takes it back.
     revocable: Mutex<VecDeque<(usize, oneshot::Sender<()>)>>,
 }
@@ -27,7 +29,12 @@ impl UnansweredMessages {
     /// Counts a message until the result is dropped.
     pub(super) fn begin(&self) -> WorkToken {
         self.starting.fetch_add(1, Ordering::Relaxed);
+        self.total.fetch_add(1, Ordering::Relaxed);
         self.work.begin()
+    }
+
+    pub(super) fn total(&self) -> u64 {
+        self.total.load(Ordering::Relaxed)
     }
 
     /// Lets the last message be taken back. The result says when it is.

@@ -29,11 +29,12 @@ pub(crate) async fn ask(
     request: Request,
 ) -> Result<Answer, CallError> {
     // A question for an instance can wait for one of the others, so these have their own places.
-    let kind = if matches!(request.question, Question::Locate { .. } | Question::Discard { .. }) {
-        "comm/locate"
-    } else {
-        "comm/keys"
-    };
+    let kind =
+        if matches!(request.question, Question::Locate { .. } | Question::Discard { .. } | Question::Delete { .. }) {
+            "comm/locate"
+        } else {
+            "comm/keys"
+        };
     let (asker, answer) = oneshot::channel();
     {
         let queue = wiring.keys.questions(node.key(), kind, gid);

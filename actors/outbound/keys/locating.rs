@@ -101,9 +101,21 @@ pub(crate) async fn locate(
 /// # Errors
 /// As [`locate`], and [`ErrorKind::Busy`] if the hosts have not answered by the caller's deadline.
 pub(crate) async fn drop_unreadable_state(caller: &Caller, name: &KeyName) -> Result<(), CallError> {
-    let discarding = ask_hosts(caller.wiring(), name, |_| Question::Discard { key: name.key.clone() });
+    tell_holder(caller, name, Question::Discard { key: name.key.clone() }).await
+}
+
+/// Stops the instance of a key whose stored state has been deleted.
+///
+/// # Errors
+/// As [`drop_unreadable_state`].
+pub(crate) async fn stop_deleted(caller: &Caller, name: &KeyName) -> Result<(), CallError> {
+    tell_holder(caller, name, Question::Delete { key: name.key.clone() }).await
+}
+
+async fn tell_holder(caller: &Caller, name: &KeyName, question: Question) -> Result<(), CallError> {
+    let telling = ask_hosts(caller.wiring(), name, |_| question.clone());
     let late = || CallError::new(ErrorKind::Busy, format!("the hosts have not said in time who has {name}"));
-    timeout_at(caller.time_limit().instant(), discarding).await.map_err(|_| late())?.map(drop)
+    timeout_at(caller.time_limit().instant(), telling).await.map_err(|_| late())?.map(drop)
 }
 
 /// Follows the answers to a question that is made from the time since the first one, until a host has the key or none does.

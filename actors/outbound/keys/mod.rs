@@ -8,14 +8,17 @@
 //! A message for an instance on this node takes the same way. It is thus always packed, and can wait for another host.
 
 mod asking;
+mod listing;
 mod locating;
 mod plain_calls;
 mod routing;
 mod sending;
 
+pub use self::listing::KeyPage;
 pub(crate) use self::{
     asking::{answer, ask},
-    locating::{drop_unreadable_state, follow_hosts, locate},
+    listing::list_running,
+    locating::{drop_unreadable_state, follow_hosts, locate, stop_deleted},
     plain_calls::call_plainly,
     routing::{KeyAddress, start_router, waiting_lines},
 };

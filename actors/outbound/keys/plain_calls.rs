@@ -2,17 +2,23 @@
 //!
 //! ```text
 //! POST /chat/rooms/say [{"key": "lobby", "message": {"text": "hi"}}]
+//! POST /chat/rooms/@running [{"prefix": "lob"}]
+//! POST /chat/rooms/@busiest []
 //! ```
 
 use chinwag_protocol::{
-    call::{Call, CallError, Reply},
+    call::{Answer, Call, CallError, Reply},
     identity::Gid,
     keys::KeyName,
     packed::Packed,
     value::Value,
 };
 
-use super::{locating::drop_unreadable_state, routing::KeyAddress};
+use super::{
+    listing::{find_busiest, list_running},
+    locating::drop_unreadable_state,
+    routing::KeyAddress,
+};
 use crate::{cluster::providers::is_method_of_keys, runtime::errors::unknown_method, wiring::caller::Caller};
 
 /// Runs a call on a name whose members host keys. `start: false` keeps it from starting the key, and `dropUnreadable: true`
@@ -21,6 +27,16 @@ pub(crate) async fn call_plainly(caller: &Caller, call: &Call) -> Reply {
     let method = format!("{}.{}", call.service, call.method);
     let malformed = |why: &dyn std::fmt::Display| CallError::argument(&method, 1, "call", why);
     let argument = call.arguments.first().unwrap_or(&Value::Null);
+    if call.method == "@running" {
+        let range = argument.clone().deserialize::<Option<_>>().map_err(|why| malformed(&why))?;
+        let page = list_running(caller, &call.gid, &call.service, range.unwrap_or_default()).await?;
+        return Ok(Answer::Value(Value::from_serialize(&page)?));
+    }
+    if call.method == "@busiest" {
+        return Ok(Answer::Value(Value::from_serialize(
+            &find_busiest(caller.wiring(), &call.gid, &call.service).await,
+        )?));
+    }
     let Some(key) = argument.get("key").and_then(Value::as_str) else {
         return Err(malformed(&format_args!(
             r#"{} has an actor for each key; pass {{"key": "…", "message": …}}"#,

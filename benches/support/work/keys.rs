@@ -1,6 +1,8 @@
 //! Actors for each key on three hosts, beside as many unnamed actors on the same hosts. The sender and each host are new processes.
 
 use std::{
+    fs,
+    path::Path,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering::Relaxed},
@@ -10,6 +12,7 @@ use std::{
 
 use actix::{Actor, Context, Handler, Message, ResponseFuture};
 use chinwag::{Node, NodeAddr, NodeHandle, Offer, RemoteAddr, takes};
+use chinwag_entities::{PerKeyExt as _, Store};
 use futures_util::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use tokio::{sync::Notify, task::yield_now, time::sleep};
@@ -24,6 +27,9 @@ const ROUNDS: usize = 5;
 const IN_FLIGHT: usize = 64;
 const BURST: usize = 1_000;
 const STATE_BYTES: usize = 1_000;
+
+/// How long the keys are busy in a round with a store. Each is saved six times.
+const BUSY_TIME: Duration = Duration::from_secs(3);
 
 /// The pause in which the processes come to rest.
 const REST: Duration = Duration::from_millis(300);
@@ -60,8 +66,11 @@ struct Update(String);
 #[rtype(result = "usize")]
 struct Fill(usize);
 
+#[derive(Default, Serialize, Deserialize)]
 struct Room {
+    #[serde(skip)]
     updates: Arc<AtomicUsize>,
+    changes: u64,
     state: String,
 }
 takes!(Room: Update = "update", Fill = "fill");
@@ -75,6 +84,7 @@ impl Handler<Update> for Room {
 
     fn handle(&mut self, _: Update, _: &mut Context<Room>) {
         self.updates.fetch_add(1, Relaxed);
+        self.changes += 1;
     }
 }
 
@@ -116,7 +126,7 @@ impl Handler<Open> for Porter {
 
     fn handle(&mut self, _: Open, _: &mut Context<Porter>) -> Self::Result {
         let node = self.node.clone();
-        let room = Room { updates: self.updates.clone(), state: String::new() }.start();
+        let room = Room { updates: self.updates.clone(), ..Room::default() }.start();
         Box::pin(async move { node.remote_addr_of(room).await.unwrap() })
     }
 }
@@ -138,17 +148,18 @@ impl Handler<Drain> for Porter {
 }
 
 /// Runs a host. When it is told to, it drains, and prints what that has taken.
-pub fn host(seed: &str) {
+pub fn host(seed: &str, store: &str) {
     actix::System::new().block_on(async {
         let node = Node::builder().port(0).join(seed).start().await.unwrap();
         let updates = Arc::<AtomicUsize>::default();
         let of_new = updates.clone();
         let of_moved = updates.clone();
         node.ready().await.unwrap();
-        let rooms =
-            node.group("all").per_key("rooms", move |_, _| Room { updates: of_new.clone(), state: String::new() });
-        let restore = move |_, _, state| Room { updates: of_moved.clone(), state };
+        let rooms = node.group("all").per_key("rooms", move |_, _| Room { updates: of_new.clone(), ..Room::default() });
+        let restore = move |_, _, state| Room { updates: of_moved.clone(), changes: 0, state };
         rooms.takes_all().moves_state(|room| std::mem::take(&mut room.state), restore).start().await.unwrap();
+        let stored = node.group("all").per_key("stored", |_, _| Room::default()).takes_all();
+        stored.stored(Store::open(store).await.unwrap()).start().await.unwrap();
         let drain = Arc::<Notify>::default();
         let porter = Porter { node: node.handle().clone(), updates, drain: drain.clone() };
         node.offer(Offer::new("porter", porter.start()).takes_all()).await.unwrap();
@@ -175,8 +186,13 @@ impl Site {
     async fn start() -> Site {
         let node = Node::builder().port(0).start().await.unwrap();
         let mut site = Site { node, hosts: Vec::new(), porters: Vec::new() };
+        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("sessions-store");
+        // an error means that no earlier run has left one
+        let _ = fs::remove_dir_all(&folder);
+        fs::create_dir_all(&folder).unwrap();
+        let store = format!("sqlite:{}", folder.join("rooms.db").display());
         for _ in 0..HOSTS {
-            let mut host = Role::start_with("host of keys", &[&site.node.addr().to_string()]);
+            let mut host = Role::start_with("host of keys", &[&site.node.addr().to_string(), &store]);
             let address: NodeAddr = host.address().to_string().parse().unwrap();
             site.porters.push(site.node.group("all").remote_addr(&address, "porter"));
             site.hosts.push(host);
@@ -185,8 +201,8 @@ impl Site {
         site
     }
 
-    fn keys(&self, count: usize) -> Vec<RemoteAddr<Room>> {
-        let rooms = self.node.group("all").addr::<Room>("rooms");
+    fn keys(&self, name: &str, count: usize) -> Vec<RemoteAddr<Room>> {
+        let rooms = self.node.group("all").addr::<Room>(name);
         (0..count).map(|number| rooms.key(format!("room {number}"))).collect()
     }
 
@@ -241,7 +257,7 @@ pub fn sender(count: usize) {
         let bytes_at_hosts = || site.hosts.iter().map(|host| bytes(host.id())).sum::<f64>();
         let at_hosts = bytes_at_hosts();
         let at_sender = bytes(std::process::id());
-        let keys = site.keys(count);
+        let keys = site.keys("rooms", count);
         let start = site.round(&keys, false).await;
         let bytes_at_host = bytes_at_hosts() - at_hosts;
         let bytes_at_sender = bytes(std::process::id()) - at_sender;
@@ -265,7 +281,7 @@ pub fn measure(keys: usize) -> Measured {
 pub fn drain(keys_of_host: usize) -> Drained {
     actix::System::new().block_on(async {
         let mut site = Site::start().await;
-        let keys = site.keys(HOSTS * keys_of_host);
+        let keys = site.keys("rooms", HOSTS * keys_of_host);
         let fill = async |former| {
             let fill_one = async |room: &RemoteAddr<Room>| assert_eq!(room.send(Fill(STATE_BYTES)).await, Ok(former));
             stream::iter(&keys).for_each_concurrent(IN_FLIGHT, fill_one).await;
@@ -275,5 +291,28 @@ pub fn drain(keys_of_host: usize) -> Drained {
         let drained = serde_json::from_str(&site.hosts[0].line()).unwrap();
         fill(STATE_BYTES).await;
         drained
+    })
+}
+
+/// Returns the calls per second that so many busy keys answer, without a store and with one.
+pub fn rates_with_store(count: usize) -> [f64; 2] {
+    actix::System::new().block_on(async {
+        let site = Site::start().await;
+        let sets = ["rooms", "stored"].map(|name| site.keys(name, count));
+        let fill = async |room: &RemoteAddr<Room>| _ = room.send(Fill(STATE_BYTES)).await.unwrap();
+        stream::iter(sets.iter().flatten()).for_each_concurrent(IN_FLIGHT, fill).await;
+        let mut rates = [Vec::new(), Vec::new()];
+        for _ in 0..ROUNDS {
+            for (rooms, rates) in sets.iter().zip(&mut rates) {
+                // the last saves of a round end meanwhile
+                sleep(4 * REST).await;
+                let began = Instant::now();
+                let busy = stream::iter(rooms.iter().cycle().take_while(|_| began.elapsed() < BUSY_TIME));
+                let update = |room: &RemoteAddr<Room>| room.send(Update("x".repeat(100)));
+                let calls = busy.map(update).buffer_unordered(IN_FLIGHT).map(Result::unwrap).count().await;
+                rates.push(calls as f64 / began.elapsed().as_secs_f64());
+            }
+        }
+        rates.map(|rates| median(&rates))
     })
 }

@@ -20,6 +20,7 @@ mod failures;
 mod form;
 mod handlers;
 mod history;
+mod keys;
 mod listing;
 mod mail;
 mod messages;
@@ -41,7 +42,6 @@ mod rented;
 mod stores;
 mod swarm;
 mod versions;
-#[cfg(unix)]
 mod waiting;
 mod watches;
 

@@ -100,7 +100,7 @@ async fn start(net: Net, index: usize, seed: u64, flaw: Option<Flaw>, end: Durat
     });
 }
 
-async fn disturb_store(net: Net, index: usize) {
+pub(crate) async fn disturb_store(net: Net, index: usize) {
     let (store, draw) = (net.state::<Database>().0.clone(), net.node(index).random());
     match draw % 3 {
         0 => store.set_away(true),
@@ -141,7 +141,7 @@ fn run(seed: u64, flaw: Option<Flaw>) -> (Vec<String>, [usize; 5]) {
     (violations.iter().map(|found| format!("seed {seed}: {}: {}", found.check, found.what)).collect(), calls.get())
 }
 
-fn seeds() -> Range<u64> {
+pub(crate) fn seeds() -> Range<u64> {
     let Ok(range) = std::env::var("CHINWAG_SEEDS") else { return 0..sized(1, 6) };
     let (first, end) = range.split_once("..").expect("CHINWAG_SEEDS is a range, such as 0..2000");
     first.parse().unwrap()..end.parse().unwrap()

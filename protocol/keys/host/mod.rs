@@ -17,6 +17,7 @@ use std::{
 
 use self::records::{Arrival, FailedStart, PeerHost, Restoring, Returning, StoppedState};
 use super::{
+    listing::{Departures, KeyRange, ListingMark},
     names::hash_of,
     view::{Standing, View},
     wire::{Answer, Question, Term},
@@ -183,6 +184,7 @@ pub struct Host {
     returning: Returning,
     /// The keys that start here with the only copies of their states.
     restoring: BTreeMap<Text, Restoring>,
+    departures: Departures,
     questions: BTreeMap<u64, (Nid, Question)>,
     /// Numbers the questions and the sightings.
     last_number: u64,
@@ -209,6 +211,7 @@ impl Host {
             pauses: BTreeMap::new(),
             returning: Returning::Done,
             restoring: BTreeMap::new(),
+            departures: Departures::default(),
             questions: BTreeMap::new(),
             last_number: 0,
             highest: 0,
@@ -333,7 +336,14 @@ impl Host {
             }
             Question::Read { key, term, offset } => self.part_of_state(key, *term, *offset),
             Question::Claim { key } => self.note_claim(time.now, from, key),
-            Question::Discard { key } => {
+            Question::Delete { key } if self.is_open(key) => {
+                self.close(key, Closing::Idle);
+                Answer::Absent
+            }
+            Question::Mark => Answer::Mark(self.departures.mark(self.view.hosting_of(&self.me))),
+            Question::List { range, since } => self.list(range, *since).map_or(Answer::Refused, Answer::Listed),
+            Question::Loads => Answer::Refused,
+            Question::Discard { key } | Question::Delete { key } => {
                 self.discard(key);
                 let may_start = false;
                 self.locate(time, key, may_start, Duration::ZERO)
@@ -476,6 +486,15 @@ impl Host {
         if self.open_term(key).is_some_and(|own| own < term) {
             self.close(key, Closing::Outranked);
         }
+    }
+
+    /// Returns the first keys of a range that the host has held at some time since a mark, unless they have stopped here.
+    fn list(&self, range: &KeyRange, since: ListingMark) -> Option<Vec<Text>> {
+        let departed = self.departures.since(since, self.view.hosting_of(&self.me))?;
+        let held = self.keys.range::<Text, _>(range.start()..).map(|(key, _)| key);
+        // the first one can be the last of the page before
+        let held = held.filter(|key| !self.unreadable.contains(*key)).take(range.most.saturating_add(1));
+        Some(range.first_of(held.chain(departed).cloned()))
     }
 
     fn open_term(&self, key: &str) -> Option<Term> {

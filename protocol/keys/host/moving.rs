@@ -254,7 +254,10 @@ impl Host {
         let Some(HeldKey { phase: InstancePhase::Stopped(stopped), .. }) = self.keys.get_mut(&key) else { return };
         let failing = time.now.saturating_sub(stopped.failing_since.unwrap_or(time.now));
         let lasting = match answer {
-            Answer::Taken => return self.release(&key),
+            Answer::Taken => {
+                self.release(&key);
+                return self.departures.add(key);
+            }
             Answer::Full(_) | Answer::Failed(_) if handover == Handover::Trial && failing < RESTORING_TIME => {
                 stopped.failing_since.get_or_insert(time.now);
                 stopped.due = time.now + restoring_pause(failing);

@@ -88,7 +88,7 @@ impl Crowd {
     /// Connects to the process whose turn it is, and talks until the connection ends.
     async fn visit(&self, browser: &awc::Client, client: usize, room: usize, turn: usize) {
         let balanced = self.0.borrow().balanced.clone();
-        let (process, at) = balanced.iter().nth(turn % balanced.len()).unwrap();
+        let Some((process, at)) = balanced.iter().cycle().nth(turn) else { return };
         let url = format!("http://{at}/socket?room={room}&who={client}");
         let Ok((_, mut socket)) = browser.ws(url).connect().await else { return };
         let index = self.0.borrow().connections.len();
@@ -155,6 +155,18 @@ impl Crowd {
         let records = self.0.borrow();
         let heard = records.connections.iter().flat_map(|connection| &connection.heard);
         BTreeSet::from_iter(heard.map(|line| &line.text)).into_iter().eq(&records.said)
+    }
+
+    /// A room that has lost a line gives its number to another one.
+    pub(super) fn assert_that_no_heard_line_was_lost(&self) {
+        let records = self.0.borrow();
+        let mut texts = BTreeMap::new();
+        for Connection { room, heard, .. } in &records.connections {
+            for Line { number, text } in heard {
+                assert_eq!(*texts.entry((room, number)).or_insert(text), text, "line {number} of room {room}");
+            }
+        }
+        assert_eq!(BTreeSet::from_iter(texts.values()).len(), texts.len(), "a line has run twice");
     }
 
     pub(super) fn assert_that_nothing_was_lost(&self) {

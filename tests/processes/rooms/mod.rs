@@ -29,6 +29,7 @@ use crate::{
     dashboard::{browse, browser},
     documents::read,
     support::{
+        folder::Folder,
         free, off_thread,
         process::{OwnedChild, run, text},
         signals::send,
@@ -39,6 +40,9 @@ use crate::{
 /// The variables that hold a process's address, and its seeds unless it is alone.
 const ADDRESS: &str = "CHINWAG_TEST_ROOMS";
 const SEEDS: &str = "CHINWAG_TEST_SEEDS";
+
+/// The variable that holds the URL of its store, if it has one.
+const STORE: &str = "CHINWAG_TEST_STORE";
 
 /// Writes the warnings of the library to standard error.
 struct Warnings;
@@ -62,14 +66,19 @@ fn process() {
     log::set_logger(&Warnings).unwrap();
     log::set_max_level(log::LevelFilter::Warn);
     match env::var(SEEDS) {
-        Ok(seeds) => cluster::serve(&address, &seeds).unwrap(),
+        Ok(seeds) => cluster::serve(&address, &seeds, env::var(STORE).ok().as_deref()).unwrap(),
         Err(_) => single::serve(&address).unwrap(),
     }
 }
 
 /// Starts a process, and waits until it is ready. Without seeds, it is the program for one process.
 fn start(at: &NodeAddr, seeds: &[NodeAddr]) -> OwnedChild {
+    start_with(at, seeds, None)
+}
+
+fn start_with(at: &NodeAddr, seeds: &[NodeAddr], store: Option<String>) -> OwnedChild {
     let mut command = Command::new(env::current_exe().unwrap());
+    command.envs(store.map(|url| (STORE, url)));
     command.args(["--exact", "rooms::process", "--ignored", "--nocapture"]);
     command.env(ADDRESS, at.to_string()).stdin(Stdio::null()).stdout(Stdio::null());
     if !seeds.is_empty() {
@@ -151,13 +160,45 @@ async fn the_lines_of_a_client_that_has_vanished_end() {
 struct Deployment {
     nodes: [NodeAddr; 4],
     processes: [Option<OwnedChild>; 4],
+    store: Option<String>,
     crowd: Crowd,
 }
 
 impl Deployment {
+    /// Starts three processes, and 200 clients in 20 rooms.
+    async fn begin(store: Option<String>) -> Deployment {
+        let nodes = [free(), free(), free(), free()];
+        let mut chat = Deployment { nodes, processes: Default::default(), store, crowd: Crowd::default() };
+        for place in 0..3 {
+            chat.start(place).await;
+        }
+        chat.crowd.start(200, 20);
+        chat.crowd.until_all_hear_each_other().await;
+        chat
+    }
+
+    async fn crash_one_and_freeze_another(&self) {
+        self.signal(0, "-KILL");
+        self.crowd.until_all_hear_each_other().await;
+        let frozen = self.signal(1, "-STOP");
+        // this is the length of the fault, and no wait for a result
+        sleep(Duration::from_secs(10)).await;
+        send(frozen, "-CONT");
+        self.crowd.admit(frozen, self.nodes[1].clone());
+        self.crowd.until_all_hear_each_other().await;
+    }
+
+    async fn command(&self, words: &'static str) -> String {
+        let at = self.nodes[0].to_string();
+        let output = off_thread(move || run(&Vec::from_iter(words.split(' ').chain(["--connect", &at])))).await;
+        assert!(output.status.success(), "{words}: {}", text(&output.stderr));
+        text(&output.stdout)
+    }
+
     async fn start(&mut self, place: usize) {
         let nodes = self.nodes.clone();
-        let process = off_thread(move || start(&nodes[place], &nodes[..3])).await;
+        let store = self.store.clone();
+        let process = off_thread(move || start_with(&nodes[place], &nodes[..3], store)).await;
         self.crowd.admit(process.id(), self.nodes[place].clone());
         self.processes[place] = Some(process);
     }
@@ -174,13 +215,7 @@ impl Deployment {
 #[actix::test]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 async fn two_hundred_clients_lose_no_line_in_a_deploy_and_find_their_rooms_after_a_crash_and_a_freeze() {
-    let mut chat =
-        Deployment { nodes: [free(), free(), free(), free()], processes: Default::default(), crowd: Crowd::default() };
-    for place in 0..3 {
-        chat.start(place).await;
-    }
-    chat.crowd.start(200, 20);
-    chat.crowd.until_all_hear_each_other().await;
+    let mut chat = Deployment::begin(None).await;
     chat.start(3).await;
     chat.crowd.until_all_hear_each_other().await;
     for place in 0..4 {
@@ -196,14 +231,30 @@ async fn two_hundred_clients_lose_no_line_in_a_deploy_and_find_their_rooms_after
     chat.crowd.assert_that_nothing_was_lost();
 
     chat.crowd.set_silent(false);
-    chat.signal(0, "-KILL");
+    chat.crash_one_and_freeze_another().await;
+}
+
+#[actix::test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+async fn with_a_store_no_heard_line_is_lost_in_a_crash_a_freeze_and_a_crash_of_all() {
+    let folder = Folder::new("rooms");
+    let mut chat = Deployment::begin(Some(format!("sqlite:{}", folder.0.join("rooms.db").display()))).await;
+    let running = chat.command("offers keys chat rooms --prefix 1").await;
+    assert_eq!(running.lines().count(), 11, "{running}");
+    assert_eq!(chat.command("entities keys chat rooms --prefix 1").await, running);
+    assert!(chat.command("entities show chat rooms 7").await.contains("lines"));
+    until("a key is busy", async || chat.command("offers top chat rooms --json").await.contains("perSecond")).await;
+
+    chat.crash_one_and_freeze_another().await;
+    for place in [1, 2] {
+        chat.signal(place, "-KILL");
+    }
+    chat.processes = Default::default();
+    for place in 0..3 {
+        chat.start(place).await;
+    }
     chat.crowd.until_all_hear_each_other().await;
-    let frozen = chat.signal(1, "-STOP");
-    // this is the length of the fault, and no wait for a result
-    sleep(Duration::from_secs(10)).await;
-    send(frozen, "-CONT");
-    chat.crowd.admit(frozen, chat.nodes[1].clone());
-    chat.crowd.until_all_hear_each_other().await;
+    chat.crowd.assert_that_no_heard_line_was_lost();
 }
 
 #[test]

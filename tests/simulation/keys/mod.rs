@@ -2,6 +2,7 @@
 
 mod backlogs;
 mod instances;
+mod listing;
 mod singleton;
 mod states;
 mod ties;
@@ -130,7 +131,7 @@ impl Drop for Room {
 }
 
 /// A sender, and its number of the line. The answer is the room's number.
-#[derive(Message, Serialize, Deserialize)]
+#[derive(Clone, Message, Serialize, Deserialize)]
 #[rtype(result = "u32")]
 struct Say(usize, u32);
 

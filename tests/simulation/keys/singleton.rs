@@ -1,9 +1,20 @@
 //! A singleton whose state moves as that of a key does.
 
+use chinwag::Singleton;
+
 use super::*;
 
 /// Runs a test in which the room with the empty key is a singleton whose state moves. Node 0 only sends.
 fn with_hub(seed: u64, test: impl AsyncFnOnce(Net, Journal, GroupAddr<Room>)) {
+    with_adjusted_hub(seed, |_, hub| hub, test);
+}
+
+/// Does the same with further options, which may depend on the host.
+fn with_adjusted_hub(
+    seed: u64,
+    adjust: fn(&Net, Singleton<Room>) -> Singleton<Room>,
+    test: impl AsyncFnOnce(Net, Journal, GroupAddr<Room>),
+) {
     let journal = Journal::default();
     let of_hosts = journal.clone();
     let simulation = cluster(seed).on_node_start(move |net, node| {
@@ -12,6 +23,7 @@ fn with_hub(seed: u64, test: impl AsyncFnOnce(Net, Journal, GroupAddr<Room>)) {
         let fresh = restore.clone();
         let hub = net.node(node).group("all").singleton("hub", move |term| fresh(term, RoomState::default()));
         let hub = hub.takes_all().moves_state(|room| std::mem::take(&mut room.state), restore);
+        let hub = adjust(&net, hub);
         async move {
             if node > 0 {
                 hub.start().await.unwrap();
@@ -84,11 +96,94 @@ fn the_heir_of_a_singleton_passes_the_state_on_if_it_drains_before_its_start() {
     });
 }
 
+/// The version that the nodes of a run have when they start.
+#[derive(Default)]
+struct Release(Cell<u32>);
+
+/// Drains the host of the singleton, and returns it.
+async fn drain_host(net: &Net, hub: &GroupAddr<Room>) -> usize {
+    let at = hub.owner_of("").await.unwrap().node.key();
+    let host = (1..4).find(|node| net.addr(*node).key() == at).unwrap();
+    let leaver = net.node(host);
+    net.drain(host);
+    assert!(net.until_ended(host, 10 * SECOND).await);
+    assert_eq!(leaver.not_handed_over(), BTreeMap::new());
+    host
+}
+
 #[test]
+fn the_large_state_of_a_singleton_moves_in_parts() {
+    with_hub(1, async |net, _, hub| {
+        hub.any().send(Say(0, 0)).await.unwrap();
+        hub.any().send(Order::Grow(3 << 20)).await.unwrap();
+        drain_host(&net, &hub).await;
+        assert_eq!(hub.any().send(Say(0, 1)).await, Ok(2));
+    });
+}
+
+#[test]
+fn the_state_of_a_singleton_that_no_candidate_reads_waits_for_one_that_does_or_for_an_operator() {
+    let versioned: fn(&Net, Singleton<Room>) -> Singleton<Room> = |net, hub| {
+        hub.state_version(net.state::<Release>().0.get(), |old| {
+            old.read().map(|state: RoomState| RoomState { count: state.count + 100, ..state })
+        })
+    };
+    for is_dropped in [false, true] {
+        with_adjusted_hub(1, versioned, async |net, _, hub| {
+            hub.any().send(Say(0, 0)).await.unwrap();
+            // one node is upgraded, and gets the state once the others have left
+            let upgraded = drain_host(&net, &hub).await;
+            net.state::<Release>().0.set(1);
+            net.restart(upgraded);
+            net.advance(5 * SECOND).await;
+            let others = Vec::from_iter((1..4).filter(|node| *node != upgraded));
+            for node in &others {
+                net.drain(*node);
+                assert!(net.until_ended(*node, 10 * SECOND).await);
+            }
+            assert_eq!(hub.any().send(Say(0, 1)).await, Ok(102));
+
+            net.state::<Release>().0.set(0);
+            net.restart(others[0]);
+            net.advance(5 * SECOND).await;
+            drain_host(&net, &hub).await;
+            let why = hub.any().send(Say(0, 2)).await.unwrap_err();
+            assert!(why.message.contains("has the version 1") && why.performed() == Performed::No, "{why}");
+            if is_dropped {
+                net.node(0).call(Gid::all(), "hub", "dropUnreadable", ()).await.unwrap();
+                net.advance(3 * SECOND).await;
+            } else {
+                net.state::<Release>().0.set(1);
+                net.restart(upgraded);
+                net.advance(5 * SECOND).await;
+                drain_host(&net, &hub).await;
+            }
+            assert_eq!(hub.any().send(Say(0, 2)).await, Ok(if is_dropped { 1 } else { 103 }));
+        });
+    }
+}
+
+#[test]
+fn a_singleton_that_is_outranked_offers_its_state_to_the_one_that_stays() {
+    let merging: fn(&Net, Singleton<Room>) -> Singleton<Room> =
+        |_, hub| hub.when_outranked(|state: RoomState| Say(9, state.count));
+    with_adjusted_hub(1, merging, async |net, journal, hub| {
+        hub.any().send(Say(0, 0)).await.unwrap();
+        let frozen = journal.hosts_of(&net, "")[0];
+        net.pause(frozen);
+        net.advance(15 * SECOND).await;
+        assert_eq!(hub.any().send(Say(0, 1)).await, Ok(1));
+        net.resume(frozen);
+        assert!(net.until(30 * SECOND, |_| journal.lines_of("", 9) == [1]).await);
+    });
+}
+
+#[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_drain_reports_the_state_of_a_singleton_that_is_too_large() {
     with_hub(1, async |net, journal, hub| {
         hub.any().send(Say(0, 0)).await.unwrap();
-        hub.any().send(Order::Grow(600 << 10)).await.unwrap();
+        hub.any().send(Order::Grow(65 << 20)).await.unwrap();
         let host = journal.hosts_of(&net, "")[0];
         let leaver = net.node(host);
         net.drain(host);

@@ -246,6 +246,24 @@ async function services() {
   $("#services").classList.toggle("none", !rows.length);
 }
 
+// The keys with the most messages, and those with the longest queues.
+async function busiest() {
+  const { node } = state;
+  const names = new Set(Object.values(await status("hosts")).flatMap(Object.keys));
+  const ask = async (hosted) => {
+    const [name, gid] = hosted.split("@");
+    // the node may be outside that group
+    const { keys } = await call(node, gid, name, "@busiest").catch(() => ({ keys: [] }));
+    return keys.map(({ key, perSecond, waiting, sid }) => [key, `${gid} ${name}`, whole(perSecond), whole(waiting), sid]);
+  };
+  const rows = (await Promise.all([...names].slice(0, 20).map(ask))).flat();
+  await frame();
+  if (node !== state.node) return;
+  const make = (row) => h("tr", {}, ...row.map((cell, column) => h("td", column === 2 || column === 3 ? { class: "n" } : {}, cell)));
+  list($("#busiest tbody"), rows, (row) => row.join("\n"), make);
+  $("#busiest").hidden = !rows.length;
+}
+
 // Shows the troubles of all parts of the application, and the calls of those that host entities.
 function parts({ calls: { bounds }, part_calls: times = {}, part_counts: counts = {}, troubles = {} }) {
   list($("#troubles"), Object.entries(troubles), ([part]) => part, () => h("li"), (item, [part, what]) => text(item, `${part}: ${what}`));
@@ -419,6 +437,7 @@ const tasks = [
   new Task(() => rumor.refresh(), 1500),
   new Task(holds, 2000),
   new Task(services, 5000),
+  new Task(busiest, 5000),
   new Task(sharing, 3000),
   new Task(names, 3000),
   new Task(views, 60),

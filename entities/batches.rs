@@ -3,8 +3,9 @@
 //! No timer is involved, so a lone call waits for nothing. Each key has at most one request in all, so the calls of the host bound the queues.
 //! The store may answer only the first requests of a batch, and the others then begin the next one.
 
-use std::{cell::RefCell, collections::VecDeque};
+use std::collections::VecDeque;
 
+use chinwag_protocol::sync::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use crate::store::StoreError;
@@ -14,10 +15,10 @@ const MAX_REQUESTS: usize = 512;
 const MAX_BYTES: usize = 4 << 20;
 
 /// The bytes from which on a store adds no more rows to the answer of a load.
-pub(super) const LOAD_BYTES: usize = MAX_BYTES;
+pub(crate) const LOAD_BYTES: usize = MAX_BYTES;
 
 /// Why a request has no result.
-pub(super) struct Failure {
+pub(crate) struct Failure {
     pub why: StoreError,
     /// Whether the store may have got it.
     pub was_sent: bool,
@@ -25,28 +26,28 @@ pub(super) struct Failure {
 
 type ResultSender<T> = oneshot::Sender<Result<T, Failure>>;
 
-pub(super) struct Batches<R, T> {
-    queue: RefCell<VecDeque<(R, usize, ResultSender<T>)>>,
+pub(crate) struct Batches<R, T> {
+    queue: Mutex<VecDeque<(R, usize, ResultSender<T>)>>,
     added: Notify,
     taken: Notify,
 }
 
 impl<R, T> Batches<R, T> {
-    pub(super) fn new() -> Batches<R, T> {
-        Batches { queue: RefCell::default(), added: Notify::new(), taken: Notify::new() }
+    pub(crate) fn new() -> Batches<R, T> {
+        Batches { queue: Mutex::default(), added: Notify::new(), taken: Notify::new() }
     }
 
     /// Adds a request to a batch that has not begun, and waits for its result.
-    pub(super) async fn ask(&self, request: R, bytes: usize) -> Result<T, Failure> {
+    pub(crate) async fn ask(&self, request: R, bytes: usize) -> Result<T, Failure> {
         let (waiting, result) = oneshot::channel();
-        self.queue.borrow_mut().push_back((request, bytes, waiting));
+        self.queue.lock().push_back((request, bytes, waiting));
         self.added.notify_one();
         let why = || StoreError::new("the store has not returned one result for each row");
         result.await.unwrap_or_else(|_| Err(Failure { why: why(), was_sent: true }))
     }
 
     /// Performs the batches, and does not return.
-    pub(super) async fn run(&self, perform: impl AsyncFn(&[R]) -> Result<Vec<T>, StoreError>) {
+    pub(crate) async fn run(&self, perform: impl AsyncFn(&[R]) -> Result<Vec<T>, StoreError>) {
         loop {
             let (mut requests, mut waiting) = self.take();
             self.taken.notify_waiters();
@@ -59,7 +60,7 @@ impl<R, T> Batches<R, T> {
                 Ok(results) => {
                     let rest = requests.split_off(results.len()).into_iter().zip(waiting.split_off(results.len()));
                     for (request, to) in rest.rev() {
-                        self.queue.borrow_mut().push_front((request, 0, to));
+                        self.queue.lock().push_front((request, 0, to));
                     }
                     for (to, result) in waiting.into_iter().zip(results) {
                         drop(to.send(Ok(result)));
@@ -67,7 +68,7 @@ impl<R, T> Batches<R, T> {
                 }
                 Err(why) => {
                     // what has collected meanwhile would wait as long for the same failure
-                    let unsent = self.queue.take().into_iter().map(|(.., to)| (to, false));
+                    let unsent = std::mem::take(&mut *self.queue.lock()).into_iter().map(|(.., to)| (to, false));
                     for (to, was_sent) in waiting.into_iter().map(|to| (to, true)).chain(unsent) {
                         drop(to.send(Err(Failure { why: why.clone(), was_sent })));
                     }
@@ -77,14 +78,14 @@ impl<R, T> Batches<R, T> {
     }
 
     /// Waits until the requests that have not begun fill at most a few batches with their bytes.
-    pub(super) async fn until_short(&self) {
-        while self.queue.borrow().iter().map(|(_, bytes, _)| bytes).sum::<usize>() > 4 * MAX_BYTES {
+    pub(crate) async fn until_short(&self) {
+        while self.queue.lock().iter().map(|(_, bytes, _)| bytes).sum::<usize>() > 4 * MAX_BYTES {
             self.taken.notified().await;
         }
     }
 
     fn take(&self) -> (Vec<R>, Vec<ResultSender<T>>) {
-        let mut queue = self.queue.borrow_mut();
+        let mut queue = self.queue.lock();
         let mut total = 0;
         let fits = |(_, bytes, _): &&(R, usize, ResultSender<T>)| {
             let has_room = total < MAX_BYTES;

@@ -1,0 +1,183 @@
+//! [`OwnedRow`]: the row of a key, as one instance writes it.
+//!
+//! An instance begins by writing the row with its own number as the writer, and each write expects the token of the last one. So an earlier
+//! instance can no longer write. A write that is not taken may follow one of this instance whose outcome was unknown: the writer in the row
+//! tells the two cases apart.
+
+use std::{fmt, sync::Arc, time::Duration};
+
+use chinwag::actors::offer::{Claim, KeyRow, SaveError, Snapshot};
+use chinwag_protocol::routing::mix;
+use futures_util::future::LocalBoxFuture;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::rows::Rows;
+use crate::{
+    store::{Row, StoreError, Written},
+    unknown_fields::{Kept, Texts},
+    wire::{check_name, check_size},
+};
+
+/// How often a write is tried while the row is locked or changes. A guess.
+const MAX_ATTEMPTS: usize = 8;
+
+/// For how many milliseconds a row without a state and an alarm stays. A guess: far longer than an instance takes for its first save.
+const EMPTY_ROW_TIME: i64 = 3_600_000;
+
+/// Keeps the fields of a stored state that its actor does not know.
+pub(super) type KeepFields = fn(&Texts<'_>) -> Kept;
+
+/// The column `calls` of the row of a key.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct Header {
+    pub version: u32,
+    writer: u64,
+    lineage: u64,
+}
+
+impl Header {
+    pub(super) fn of(row: &Row) -> Result<Header, StoreError> {
+        serde_json::from_str(&row.calls).map_err(|why| StoreError::new(format!("its row is damaged: {why}")))
+    }
+}
+
+/// Who claims a row.
+#[derive(Clone, Copy)]
+pub(super) enum Claimant {
+    /// An instance, with the lineage of the state that has moved to it.
+    Instance(Option<u64>),
+    /// An operator, who deletes what the row has.
+    Operator,
+}
+
+pub(super) struct OwnedRow {
+    rows: Arc<Rows>,
+    keep: KeepFields,
+    key: Arc<str>,
+    header: Header,
+    /// The last token that the row is known to have had, and how many this instance has drawn.
+    token: Option<i64>,
+    drawn: u64,
+    /// The alarm by the clocks of the host and of the store. Each conversion makes it a little later.
+    alarm: Option<(Instant, i64)>,
+    /// The state that was loaded with its version, and how this host writes it. It is kept only if the two differ.
+    loaded: Option<(u32, Arc<str>)>,
+    rewritten: Option<Arc<str>>,
+}
+
+impl OwnedRow {
+    pub(super) async fn claim(
+        rows: Arc<Rows>,
+        keep: KeepFields,
+        key: Arc<str>,
+        writer: u64,
+        claimant: Claimant,
+    ) -> Result<Claim, StoreError> {
+        check_name("key", &key).map_err(|why| StoreError::new(why.message))?;
+        rows.learn_time().await?;
+        let header = Header::default();
+        let mut owned =
+            OwnedRow { rows, keep, key, header, token: None, drawn: 0, alarm: None, loaded: None, rewritten: None };
+        for _ in 0..MAX_ATTEMPTS {
+            let found = owned.rows.load(&owned.key).await?;
+            owned.token = found.as_ref().map(|row| row.token);
+            let (before, Row { state, alarm, .. }, lineage) = match (found, claimant) {
+                (Some(row), Claimant::Instance(lineage)) => {
+                    let before = Header::of(&row)?;
+                    (before, row, lineage.filter(|lineage| *lineage == before.lineage))
+                }
+                _ => (Header::default(), Row::default(), None),
+            };
+            let lineage = lineage.unwrap_or(writer);
+            owned.header = Header { version: before.version, writer, lineage };
+            let loaded = state.as_deref().map(Arc::from);
+            match owned.commit(state, alarm).await? {
+                Written::Yes => {}
+                Written::Refused(why) => return Err(why),
+                Written::No => continue,
+            }
+            let delay =
+                |time: i64| Duration::from_millis(time.saturating_sub(owned.rows.store.clock().now()).max(0) as u64);
+            owned.alarm = alarm.and_then(|time| Some((Instant::now().checked_add(delay(time))?, time)));
+            owned.loaded = loaded.clone().map(|json| (before.version, json));
+            let snapshot =
+                Snapshot { state: loaded, version: before.version, alarm: owned.alarm.map(|(time, _)| time) };
+            return Ok(Claim { snapshot, lineage, row: Box::new(owned) });
+        }
+        Err(StoreError::new("its row is locked, or another instance keeps writing it"))
+    }
+
+    async fn commit(&mut self, state: Option<String>, alarm: Option<i64>) -> Result<Written, StoreError> {
+        self.drawn += 1;
+        let token = (mix(self.header.writer.wrapping_add(self.drawn)) >> 1) as i64;
+        let calls = serde_json::to_string(&self.header).map_err(StoreError::new)?;
+        let expires = (state.is_none() && alarm.is_none()).then(|| self.rows.store.clock().now() + EMPTY_ROW_TIME);
+        let row = Row { token, state, calls, outbox: None, alarm, due: alarm, expires };
+        let written = self.rows.commit(&self.key, self.token, Arc::new(row)).await?;
+        if matches!(written, Written::Yes) {
+            self.token = Some(token);
+        }
+        Ok(written)
+    }
+
+    /// Returns the JSON to store, which has the fields that only a later version of the program knows.
+    fn with_unknown_fields(&mut self, version: u32, after: &str) -> String {
+        let (Some((loaded_version, stored)), Some(before)) = (&self.loaded, &self.rewritten) else {
+            return after.to_owned();
+        };
+        let kept =
+            if *loaded_version == version { (self.keep)(&Texts { stored, before, after }) } else { Kept::AsWritten };
+        match kept {
+            Kept::Merged(json) => return json,
+            Kept::AsWritten => {}
+            Kept::Refused(field) => log::warn!(
+                target: "chinwag::keys",
+                "the key {:?} of {} loses its field {field:?}, which this host does not know, because the value around it has changed",
+                self.key, self.rows.kind
+            ),
+        }
+        self.loaded = None;
+        self.rewritten = None;
+        after.to_owned()
+    }
+
+    async fn save(&mut self, snapshot: &Snapshot) -> Result<(), SaveError> {
+        let failed = |why: StoreError| SaveError::Failed(why.to_string());
+        let state = snapshot.state.as_deref().map(|json| self.with_unknown_fields(snapshot.version, json));
+        check_size("it", state.as_deref().unwrap_or_default()).map_err(|why| SaveError::Refused(why.message))?;
+        if self.alarm.map(|(time, _)| time) != snapshot.alarm {
+            let clock = self.rows.store.clock();
+            self.alarm = snapshot.alarm.map(|time| (time, clock.after(time.saturating_duration_since(Instant::now()))));
+        }
+        self.header.version = snapshot.version;
+        for _ in 0..MAX_ATTEMPTS {
+            match self.commit(state.clone(), self.alarm.map(|(_, time)| time)).await.map_err(failed)? {
+                Written::Yes => return Ok(()),
+                Written::Refused(why) => return Err(SaveError::Refused(why.to_string())),
+                Written::No => {}
+            }
+            let is_own = |row: &Row| Header::of(row).is_ok_and(|header| header.writer == self.header.writer);
+            let row = self.rows.load(&self.key).await.map_err(failed)?;
+            self.token = Some(row.filter(is_own).ok_or(SaveError::Outranked)?.token);
+        }
+        Err(SaveError::Failed("its row is locked".to_owned()))
+    }
+}
+
+impl KeyRow for OwnedRow {
+    fn note_loaded(&mut self, json: Arc<str>) {
+        self.loaded.take_if(|(_, stored)| *stored == json);
+        self.rewritten = self.loaded.is_some().then_some(json);
+    }
+
+    fn write<'a>(&'a mut self, snapshot: &'a Snapshot) -> LocalBoxFuture<'a, Result<(), SaveError>> {
+        Box::pin(self.save(snapshot))
+    }
+}
+
+impl fmt::Debug for OwnedRow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "OwnedRow({} {:?})", self.rows.kind, self.key)
+    }
+}
