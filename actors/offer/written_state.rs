@@ -61,7 +61,8 @@ pub(super) struct Label {
 /// What the last instance of a stored key knew of its row.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct RowLabel {
-    pub lineage: u64,
+    /// The row's last saver when the instance began, and the instance itself. A row with any other one is newer than the state.
+    pub savers: [u64; 2],
     /// Whether the store has confirmed this very state.
     pub is_saved: bool,
     /// The time until its alarm.

@@ -106,13 +106,8 @@ impl KeyStore for Backing {
         })
     }
 
-    fn claim(
-        self: Arc<Backing>,
-        key: &str,
-        writer: u64,
-        lineage: Option<u64>,
-    ) -> LocalBoxFuture<'static, Result<Claim, String>> {
-        let claiming = OwnedRow::claim(self.rows.clone(), self.keep, key.into(), writer, Claimant::Instance(lineage));
+    fn claim(self: Arc<Backing>, key: &str, writer: u64) -> LocalBoxFuture<'static, Result<Claim, String>> {
+        let claiming = OwnedRow::claim(self.rows.clone(), self.keep, key.into(), writer, Claimant::Instance);
         Box::pin(async { claiming.await.map_err(|why| why.to_string()) })
     }
 

@@ -32,8 +32,12 @@ pub(super) type KeepFields = fn(&Texts<'_>) -> Kept;
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct Header {
     pub version: u32,
+    /// Who has last claimed the row, and who has last changed its state.
     writer: u64,
-    lineage: u64,
+    saver: u64,
+    /// Whether that was an operator.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    deleted: bool,
 }
 
 impl Header {
@@ -45,8 +49,7 @@ impl Header {
 /// Who claims a row.
 #[derive(Clone, Copy)]
 pub(super) enum Claimant {
-    /// An instance, with the lineage of the state that has moved to it.
-    Instance(Option<u64>),
+    Instance,
     /// An operator, who deletes what the row has.
     Operator,
 }
@@ -79,18 +82,22 @@ impl OwnedRow {
         let header = Header::default();
         let mut owned =
             OwnedRow { rows, keep, key, header, token: None, drawn: 0, alarm: None, loaded: None, rewritten: None };
+        let mut first_writer = None;
         for _ in 0..MAX_ATTEMPTS {
             let found = owned.rows.load(&owned.key).await?;
             owned.token = found.as_ref().map(|row| row.token);
-            let (before, Row { state, alarm, .. }, lineage) = match (found, claimant) {
-                (Some(row), Claimant::Instance(lineage)) => {
-                    let before = Header::of(&row)?;
-                    (before, row, lineage.filter(|lineage| *lineage == before.lineage))
+            let (before, Row { state, alarm, .. }) = match (found, claimant) {
+                (Some(row), Claimant::Instance) => (Header::of(&row)?, row),
+                (None, Claimant::Instance) => (Header { saver: writer, ..Header::default() }, Row::default()),
+                (_, Claimant::Operator) => {
+                    (Header { saver: writer, deleted: true, ..Header::default() }, Row::default())
                 }
-                _ => (Header::default(), Row::default(), None),
             };
-            let lineage = lineage.unwrap_or(writer);
-            owned.header = Header { version: before.version, writer, lineage };
+            // this host may have been frozen since its first attempt
+            if *first_writer.get_or_insert(before.writer) != before.writer {
+                return Err(StoreError::new(SaveError::Outranked));
+            }
+            owned.header = Header { writer, ..before };
             let loaded = state.as_deref().map(Arc::from);
             match owned.commit(state, alarm).await? {
                 Written::Yes => {}
@@ -103,7 +110,7 @@ impl OwnedRow {
             owned.loaded = loaded.clone().map(|json| (before.version, json));
             let snapshot =
                 Snapshot { state: loaded, version: before.version, alarm: owned.alarm.map(|(time, _)| time) };
-            return Ok(Claim { snapshot, lineage, row: Box::new(owned) });
+            return Ok(Claim { snapshot, last_saver: before.saver, row: Box::new(owned) });
         }
         Err(StoreError::new("its row is locked, or another instance keeps writing it"))
     }
@@ -150,16 +157,20 @@ impl OwnedRow {
             let clock = self.rows.store.clock();
             self.alarm = snapshot.alarm.map(|time| (time, clock.after(time.saturating_duration_since(Instant::now()))));
         }
-        self.header.version = snapshot.version;
+        let writer = self.header.writer;
+        self.header = Header { version: snapshot.version, writer, saver: writer, deleted: false };
         for _ in 0..MAX_ATTEMPTS {
             match self.commit(state.clone(), self.alarm.map(|(_, time)| time)).await.map_err(failed)? {
                 Written::Yes => return Ok(()),
                 Written::Refused(why) => return Err(SaveError::Refused(why.to_string())),
                 Written::No => {}
             }
-            let is_own = |row: &Row| Header::of(row).is_ok_and(|header| header.writer == self.header.writer);
             let row = self.rows.load(&self.key).await.map_err(failed)?;
-            self.token = Some(row.filter(is_own).ok_or(SaveError::Outranked)?.token);
+            match row.and_then(|row| Some((Header::of(&row).ok()?, row.token))) {
+                Some((header, token)) if header.writer == writer => self.token = Some(token),
+                Some((Header { deleted: true, .. }, _)) => return Err(SaveError::Deleted),
+                _ => return Err(SaveError::Outranked),
+            }
         }
         Err(SaveError::Failed("its row is locked".to_owned()))
     }

@@ -32,7 +32,7 @@ use tokio::{
 
 use super::{
     persisting::Persistence,
-    recipe::{Constructed, Moving, Recipe, State, Unwritten},
+    recipe::{Constructed, Moving, Recipe, State, Unwritten, writer_of},
     saving::{SaveFigures, Saver},
     store::{Claim, SaveError},
     threads::MakeTask,
@@ -231,14 +231,17 @@ async fn live<A: Actor<Context = Context<A>>>(
         Err(why) => return drop(started.send(Err(why))),
     };
     let ask_to_close: Rc<dyn Fn(Closing)> = Rc::new(ask_to_close);
-    let persistence = claim.zip(recipe.storing.as_ref()).map(|(Claim { snapshot, lineage, mut row }, storing)| {
+    let persistence = claim.zip(recipe.storing.as_ref()).map(|(Claim { snapshot, last_saver, row }, storing)| {
         let saver = Rc::new(Saver::new(name, saves, storing.write, recipe.versions.current, snapshot));
         saver.alarm.set(alarm);
-        if let Ok(json) = saver.to_json(&actor) {
-            row.note_loaded(json);
-        }
         turn.lend(saver.clone());
-        Box::new(Persistence::new(saver, lineage, row, recipe.on_alarm.clone(), ask_to_close.clone()))
+        Box::new(Persistence::new(
+            saver,
+            [last_saver, writer_of(term)],
+            row,
+            recipe.on_alarm.clone(),
+            ask_to_close.clone(),
+        ))
     });
     let dismissal = Dismissal::new(Residence::Managed);
     let mut mailbox =
@@ -339,8 +342,8 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
                 return Ok(order);
             }
             if self.active_at == since && since.elapsed() >= patience {
-                let is_unsaved = self.persistence.as_ref().is_some_and(|persistence| persistence.saver.is_behind());
-                if self.unanswered.work.unfinished() == 0 && !self.turn.is_held() && !is_unsaved {
+                let lacks_store = self.persistence.as_ref().is_some_and(|persistence| persistence.saver.lacks_store());
+                if self.unanswered.work.unfinished() == 0 && !self.turn.is_held() && !lacks_store {
                     ask_to_close(Closing::Idle);
                 }
                 // a host that lacks its members keeps the instance
@@ -439,6 +442,7 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
     async fn save_last_state(&mut self, closing: Closing) -> Result<(), String> {
         let Some(persistence) = &mut self.persistence else { return Ok(()) };
         match persistence.finish(closing).await {
+            Err(SaveError::Deleted) => {}
             // the host has counted that
             Err(SaveError::Outranked) if closing == Closing::Outranked => {}
             Err(SaveError::Outranked) => persistence.saver.note_outranked(),
@@ -455,7 +459,7 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
             return loss.map_or(Ending::Nothing, Ending::Lost);
         };
         let (taken, messages) = mailbox.into_rest().await;
-        if taken == 0 && is_new && has_just_started {
+        if taken == 0 && is_new && has_just_started && loss.is_none() {
             Ending::StoppedAtOnce
         } else if self.unanswered.revoke_until_start(messages.len()) {
             Ending::Backlog(Backlog { messages: Box::new(messages), unanswered: self.unanswered.clone(), loss })

@@ -33,7 +33,7 @@ const LAST_SAVE_TIME: Duration = Duration::from_mins(10);
 /// What runs beside the actor of a key with a store.
 pub(super) struct Persistence<A: Actor> {
     pub saver: Rc<Saver<A>>,
-    lineage: u64,
+    savers: [u64; 2],
     writer: LocalBoxFuture<'static, !>,
     /// Set from a turn of the actor until its next snapshot.
     next_look: Option<Pin<Box<Sleep>>>,
@@ -45,13 +45,13 @@ pub(super) struct Persistence<A: Actor> {
 impl<A: Actor<Context = Context<A>>> Persistence<A> {
     pub(super) fn new(
         saver: Rc<Saver<A>>,
-        lineage: u64,
+        savers: [u64; 2],
         row: Box<dyn KeyRow>,
         on_alarm: Option<Arc<AlarmHook<A>>>,
         ask_to_close: Rc<dyn Fn(Closing)>,
     ) -> Persistence<A> {
-        let writer = Box::pin(saver.clone().write(row, move || ask_to_close(Closing::Outranked)));
-        Persistence { saver, lineage, writer, next_look: None, alarm: None, on_alarm }
+        let writer = Box::pin(saver.clone().write(row, ask_to_close));
+        Persistence { saver, savers, writer, next_look: None, alarm: None, on_alarm }
     }
 
     /// Does what is due after a turn of the actor.
@@ -104,6 +104,6 @@ impl<A: Actor<Context = Context<A>>> Persistence<A> {
     /// Returns what the next instance has to know.
     pub(super) fn label(&self) -> RowLabel {
         let alarm = self.saver.alarm.get().map(|time| time.saturating_duration_since(Instant::now()));
-        RowLabel { lineage: self.lineage, is_saved: !self.saver.is_behind(), alarm }
+        RowLabel { savers: self.savers, is_saved: !self.saver.is_behind(), alarm }
     }
 }

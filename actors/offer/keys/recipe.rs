@@ -20,11 +20,14 @@ use tokio::{sync::oneshot, time::Instant};
 
 use super::{
     saving::WriteJson,
-    store::{Claim, KeyStore},
+    store::{Claim, KeyStore, Snapshot},
 };
 use crate::{
     offer::written_state::{Label, Versions, WrittenState},
-    runtime::last_words::{as_last_words, with_last_words},
+    runtime::{
+        last_words::{as_last_words, with_last_words},
+        turn::KeyTurn,
+    },
     wiring::{caller::Caller, reading::reading_as},
 };
 
@@ -87,6 +90,11 @@ pub(super) struct Recipe<A: Actor> {
     pub idle_after: Option<Duration>,
 }
 
+/// Returns the number by which a row knows the instance of a term.
+pub(super) fn writer_of(term: Term) -> u64 {
+    mix(term.number) ^ hash_of(&term.by.to_string())
+}
+
 /// An actor that has yet to start.
 pub(super) struct Constructed<A> {
     pub actor: A,
@@ -128,11 +136,9 @@ impl<A: Actor<Context = Context<A>>> Recipe<A> {
         };
         let mut claim = None;
         if let Some(Storing { store, .. }) = &self.storing {
-            let writer = mix(term.number) ^ hash_of(&term.by.to_string());
-            let claiming = store.clone().claim(key, writer, label.map(|label| label.lineage));
-            let claim = claim.insert(claiming.await.map_err(Failure::Transient)?);
-            // another instance has had the row meanwhile, and may have confirmed its saves
-            if label.take_if(|label| label.lineage != claim.lineage).is_some() {
+            let claim = claim.insert(store.clone().claim(key, writer_of(term)).await.map_err(Failure::Transient)?);
+            // another instance has saved meanwhile, such as one that has taken the same state and crashed before it could say so
+            if label.take_if(|label| !label.savers.contains(&claim.last_saver)).is_some() {
                 source = None;
             }
         }
@@ -141,6 +147,8 @@ impl<A: Actor<Context = Context<A>>> Recipe<A> {
             Some(label) if !label.is_saved => label.alarm.map(|delay| Instant::now() + delay),
             _ => stored.alarm,
         };
+        let is_ahead_of_store = label.is_some_and(|label| !label.is_saved);
+        let as_stored = is_ahead_of_store.then(|| self.rewrite(&stored));
         let mut actor = match (source, &self.moving, self.storing.as_ref().zip(stored.state)) {
             (Some(source), Some(Moving { restore, .. }), _) => {
                 let restoring = reading_as(caller, || restore(key.to_owned(), term, source, &self.versions));
@@ -160,7 +168,19 @@ impl<A: Actor<Context = Context<A>>> Recipe<A> {
         if let Some(hook) = &self.before_start {
             hook(&mut actor, key.to_owned(), term);
         }
+        if let (Some(claim), Some(Storing { write, .. })) = (&mut claim, &self.storing)
+            && let Some(json) = as_stored.unwrap_or_else(|| KeyTurn::default().within(|| write(&actor).ok()))
+        {
+            claim.row.note_loaded(json.into());
+        }
         Ok(Constructed { actor, claim, alarm })
+    }
+
+    /// Returns a stored state as this host writes it. Reading it has no effect on the instance.
+    fn rewrite(&self, stored: &Snapshot) -> Option<String> {
+        let Storing { read, write, .. } = self.storing.as_ref()?;
+        let state = WrittenState::stored(stored.version, stored.state.clone()?);
+        KeyTurn::default().within(|| write(&read(&self.versions, state).ok()?).ok())
     }
 
     /// Runs `before_stop`. The actor handles nothing else meanwhile, and a node that drains still takes what the hook sends.

@@ -17,7 +17,7 @@ use std::{
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
-    keys::KeyName,
+    keys::{Closing, KeyName},
     sync::Mutex,
     value::Text,
 };
@@ -101,7 +101,7 @@ impl<A> Saver<A> {
         }
     }
 
-    pub(super) fn to_json(&self, actor: &A) -> Result<Arc<str>, String> {
+    fn to_json(&self, actor: &A) -> Result<Arc<str>, String> {
         // outside the instance's own turn, no tie counts as moving
         let json = KeyTurn::default().within(|| catch_unwind(AssertUnwindSafe(|| (self.write_json)(actor))));
         let json = json.unwrap_or_else(|_| Err("serializing it has panicked".to_owned()));
@@ -153,6 +153,11 @@ impl<A> Saver<A> {
         self.is_behind.get()
     }
 
+    /// Returns whether an instance that stopped now could not come back with its state.
+    pub(super) fn lacks_store(&self) -> bool {
+        self.is_behind() || self.figures.lock().outage.is_some()
+    }
+
     /// Waits until the store has the latest snapshot and nobody waits for it, or a save has failed for which `is_final` holds.
     pub(super) async fn until_saved(&self, is_final: impl Fn(&SaveError) -> bool) -> Result<(), SaveError> {
         while self.is_behind.get() || !self.waiters.borrow().is_empty() {
@@ -165,8 +170,8 @@ impl<A> Saver<A> {
         Ok(())
     }
 
-    /// Stores each wanted snapshot. Calls `give_up` while the row is another instance's.
-    pub(super) async fn write(self: Rc<Saver<A>>, mut row: Box<dyn KeyRow>, give_up: impl Fn()) -> ! {
+    /// Stores each wanted snapshot. Asks the host to close the instance while the row is not its own.
+    pub(super) async fn write(self: Rc<Saver<A>>, mut row: Box<dyn KeyRow>, ask_to_close: Rc<dyn Fn(Closing)>) -> ! {
         let mut pauses = PAUSES;
         loop {
             self.is_wanted.notified().await;
@@ -186,8 +191,10 @@ impl<A> Saver<A> {
             match outcome {
                 Ok(()) | Err(SaveError::Refused(_)) => pauses = PAUSES,
                 Err(failure) => {
-                    if matches!(failure, SaveError::Outranked) {
-                        give_up();
+                    match failure {
+                        SaveError::Outranked => ask_to_close(Closing::Outranked),
+                        SaveError::Deleted => ask_to_close(Closing::Idle),
+                        SaveError::Refused(_) | SaveError::Failed(_) => {}
                     }
                     sleep(pauses.pause()).await;
                     self.is_wanted.notify_one();
@@ -199,7 +206,7 @@ impl<A> Saver<A> {
     fn tell_waiters(&self, most: usize, outcome: &Result<(), SaveError>) {
         let error = |why: &SaveError| {
             let kind = match why {
-                SaveError::Outranked => ErrorKind::Stopping,
+                SaveError::Outranked | SaveError::Deleted => ErrorKind::Stopping,
                 SaveError::Refused(_) => ErrorKind::BadArgument,
                 SaveError::Failed(_) => ErrorKind::Interrupted,
             };
@@ -220,7 +227,7 @@ impl<A> Saver<A> {
                 figures.saves += 1;
                 figures.unsaved.remove(&self.name.key);
             }
-            Err(SaveError::Outranked) => {}
+            Err(SaveError::Outranked | SaveError::Deleted) => {}
             Err(why) => {
                 figures.failed += 1;
                 let is_news = figures.unsaved.is_empty() || matches!(why, SaveError::Refused(_));

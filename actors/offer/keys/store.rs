@@ -22,8 +22,8 @@ pub struct Snapshot {
 pub struct Claim {
     /// What the row has.
     pub snapshot: Snapshot,
-    /// Names the instances that have passed the state on to each other. It changes when an instance begins with the stored state.
-    pub lineage: u64,
+    /// The writer that has last saved or deleted the state, or that has made the row. A claim alone does not change it.
+    pub last_saver: u64,
     /// Writes the row.
     pub row: Box<dyn KeyRow>,
 }
@@ -31,9 +31,12 @@ pub struct Claim {
 /// Why a snapshot is not known to be stored.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum SaveError {
-    /// Another instance has claimed the row, or an operator has deleted it.
-    #[error("a later instance has taken its state over, or an operator has deleted it")]
+    /// Another instance has claimed the row.
+    #[error("a later instance has taken its state over")]
     Outranked,
+    /// An operator has deleted the state.
+    #[error("an operator has deleted its state")]
+    Deleted,
     /// The store does not take this snapshot.
     #[error("{0}")]
     Refused(String),
@@ -56,14 +59,8 @@ pub trait KeyStore: Send + Sync + 'static {
     /// Does the store's own work on the node's thread. It is dropped when the node no longer hosts the name.
     fn serve(&self) -> LocalBoxFuture<'_, ()>;
 
-    /// Loads a row, and takes it from any earlier instance. `writer` tells this instance from all others. The row keeps its lineage if that
-    /// is the given one, and gets `writer` as a new one otherwise.
-    fn claim(
-        self: Arc<Self>,
-        key: &str,
-        writer: u64,
-        lineage: Option<u64>,
-    ) -> LocalBoxFuture<'static, Result<Claim, String>>;
+    /// Loads a row, and takes it from any earlier instance. `writer` tells this instance from all others.
+    fn claim(self: Arc<Self>, key: &str, writer: u64) -> LocalBoxFuture<'static, Result<Claim, String>>;
 
     /// Returns some of the keys whose alarms are due. Further calls go round all of them.
     fn due(&self) -> LocalBoxFuture<'_, Result<Vec<String>, String>>;

@@ -1,6 +1,6 @@
 //! What a host does for the store of its keys beside their instances: it finds due alarms, and answers operators.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     identity::Gid,
@@ -19,13 +19,22 @@ use crate::{
 /// How often a host asks for due alarms.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 
+/// The most sweeps between two starts of a key whose alarm stays due, as when its hook panics. A guess: five seconds.
+const MAX_SKIPPED: u32 = 20;
+
 /// Passes each key whose alarm is due to `wake`, again and again until its instance has cleared the alarm.
 pub(super) async fn find_alarms(store: &dyn KeyStore, figures: &Mutex<SaveFigures>, wake: impl Fn(Text)) -> ! {
+    // for how many sweeps in a row each key has been due
+    let mut sweeps = BTreeMap::<String, u32>::new();
     loop {
         let due = store.due().await;
         figures.lock().outage = due.as_ref().err().cloned();
-        for key in due.unwrap_or_default() {
-            wake(key.into());
+        let count = |key| (sweeps.get(&key).map_or(1, |count| count.wrapping_add(1)), key);
+        sweeps = due.unwrap_or_default().into_iter().map(count).map(|(count, key)| (key, count)).collect();
+        for (key, count) in &sweeps {
+            if count.is_power_of_two() || count.is_multiple_of(MAX_SKIPPED) {
+                wake(key.as_str().into());
+            }
         }
         tokio::time::sleep(SWEEP_INTERVAL).await;
     }

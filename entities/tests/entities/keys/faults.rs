@@ -72,3 +72,24 @@ fn saves_with_an_unknown_outcome_lose_nothing_and_end_no_instance() {
         assert_eq!(library.stored().await, Vec::from_iter(0..30));
     });
 }
+
+#[test]
+fn a_state_that_is_offered_again_does_not_replace_what_its_first_taker_has_saved() {
+    in_library(identity, async |library| {
+        library.write(1).await.unwrap();
+        let giver = library.read().await.host;
+        // the giver gets no answer in time, and so goes on offering the state
+        for other in (0..3).filter(|other| *other != giver) {
+            library.net.set_link_latency(other, giver, Latency::Constant(1_500));
+        }
+        library.net.drain(giver);
+        let mut taker = giver;
+        while taker == giver {
+            taker = library.read().await.host;
+        }
+        library.write(2).await.unwrap();
+        library.net.vanish(taker);
+        library.net.advance(60 * SECOND).await;
+        assert_eq!(library.read().await.lines, [1, 2]);
+    });
+}

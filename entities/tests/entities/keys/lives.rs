@@ -151,7 +151,7 @@ fn a_state_is_migrated_whether_it_moves_or_is_loaded_and_a_later_one_is_left_alo
 fn a_host_keeps_the_fields_that_it_does_not_know() {
     in_library(identity, async |library| {
         let state = Some(r#"{"lines":[1],"rate":0.0,"readers":[],"title":"Emma"}"#.to_owned());
-        let row = Row { token: 1, state, calls: r#"{"version":0,"writer":1,"lineage":1}"#.into(), ..Row::default() };
+        let row = Row { token: 1, state, calls: r#"{"version":0,"writer":1,"saver":1}"#.into(), ..Row::default() };
         let change = Change { key: "a".into(), expected: None, row: Arc::new(row) };
         library.store.commit(&format!("books@{GROUP}"), &[change]).await.unwrap();
         library.write(2).await.unwrap();
