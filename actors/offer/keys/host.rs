@@ -202,6 +202,8 @@ struct HostTask {
     parting: Vec<(Text, Packed)>,
     roll_call: RollCall<Nid>,
     has_quorum: bool,
+    /// How many states have been given up since the figures were published. These are no progress of a drain.
+    lost: usize,
     /// Since when the host cannot start keys.
     blocked_since: Option<Duration>,
 }
@@ -233,6 +235,7 @@ impl HostTask {
             waiting: BTreeMap::new(),
             parting: Vec::new(),
             has_quorum,
+            lost: 0,
             blocked_since: None,
         }
     }
@@ -533,6 +536,7 @@ impl HostTask {
                     if !row.is_some_and(|row| row.is_saved) {
                         self.report_loss(&key, &why);
                     }
+                    self.lost += 1;
                     self.unwritten.remove(&key);
                     if let Some(state) = state {
                         shared.plan.recipe.discard(&shared.wiring, &state);
@@ -610,8 +614,9 @@ impl HostTask {
             });
         let trouble = trouble.or_else(|| self.pending.trouble());
         let slowest = self.pending.oldest();
+        let lost = std::mem::take(&mut self.lost);
         self.hosting.figures.send_if_modified(|figures| {
-            if machine.is_draining() && machine.held() < figures.held {
+            if machine.is_draining() && machine.held() + lost < figures.held {
                 wiring.stage.note_progress();
             }
             let is_same = figures.is_stated

@@ -184,7 +184,11 @@ async fn run(mut view: View<Values>) {
     let mut witnessing = FuturesUnordered::new();
     let mut handing = FuturesUnordered::new();
     loop {
-        let due = view.hub.with(|values| values.member_since.map(|_| values.schedule.due()));
+        let due = view.hub.with(|values| {
+            // a sweep also notes whether members are away, so none may be left out
+            let sweep = (values.replica.figures().removals > 0).then_some(swept + removal_time / 4);
+            values.member_since.map(|_| values.schedule.due().min(sweep.unwrap_or(Duration::MAX)))
+        });
         let hub = view.hub.clone();
         let waking = view.sleep_until(due);
         let mut has_news = true;
