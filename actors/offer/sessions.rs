@@ -10,7 +10,7 @@ use futures_util::future::select;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{
-    tie::TieEnd,
+    tie::{TRAVEL_TIME, TieEnd},
     whole_actor::{RemoteActor, RemoteAddr, TakenBy},
 };
 use crate::{
@@ -127,7 +127,7 @@ impl NodeHandle {
     /// Lets a session enter a room. Call it in `started`. `join` makes the message that brings the [`Guest`] to the room, which
     /// [adds](Guests::add) it. The session's later messages come after that one.
     ///
-    /// The session stops if that message fails, or once the room is gone or has removed it. It gets [`Draining`] when its own node drains,
+    /// The session stops if that message fails or takes over 30 s, or once the room is gone or has removed it. It gets [`Draining`] when its own node drains,
     /// and the drain waits until it has stopped.
     pub fn enter<S, C, R, M>(&self, context: &mut C, room: &RemoteAddr<R>, join: impl FnOnce(Guest<S>) -> M + 'static)
     where
@@ -138,15 +138,13 @@ impl NodeHandle {
     {
         self.on_drain(context.address());
         let (tie, end) = self.tie();
-        let room = room.clone();
+        let room = room.with_deadline(TRAVEL_TIME);
         self.own_addr(context, move |_, address, context: &mut C| {
             let joining = address.map(|address| room.send(join(Guest { address, end })));
             let staying = async move {
-                let Ok(joining) = joining else { return };
                 let refused = async {
-                    if joining.await.is_ok() {
-                        std::future::pending::<()>().await;
-                    }
+                    let Err(why) = async { joining?.await }.await else { return std::future::pending().await };
+                    log::warn!(target: "chinwag::messages", cause:% = why; "a session stops, because it has not entered its room: {why}");
                 };
                 select(Box::pin(refused), Box::pin(tie.broken())).await;
             };

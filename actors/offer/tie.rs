@@ -60,7 +60,7 @@ use crate::{
 };
 
 /// How long an end may travel until the tie breaks. A guess: far longer than a state takes to reach its next host and to start there.
-const TRAVEL_TIME: Duration = Duration::from_secs(30);
+pub(super) const TRAVEL_TIME: Duration = Duration::from_secs(30);
 
 /// The pause before an end tells the other one again. A guess.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);

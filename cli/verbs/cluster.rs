@@ -143,8 +143,22 @@ pub(crate) async fn until_joined(client: &Client, gid: &Gid) -> Result<(), Failu
 
 /// Returns the members of a group as a node sees it. A member that is in the group under several SIDs is one target.
 pub(crate) async fn targets(client: &Client, gid: &Gid) -> Result<Vec<Target>, Failure> {
-    let set = client.ask("groups", "get", vec![gid.as_str().into()]).await?;
-    let group = Group::from_value(&set).map_err(|why| Failure::Refused(named(&why)))?;
+    targets_in(&client.ask("groups", "get", vec![gid.as_str().into()]).await?)
+}
+
+/// Returns the members of a group as the connected node sees them, or else as any node of its cluster does.
+pub(crate) async fn targets_anywhere(client: &Client, gid: &Gid) -> Option<Vec<Target>> {
+    if let Ok(targets) = targets(client, gid).await {
+        return Some(targets);
+    }
+    let others = members(client).await.ok()?.iter().filter(|member| member.is_present()).map(Member::target).collect();
+    let (remote, arguments) = (Remote::new("groups", "get"), [gid.as_str().into()]);
+    let views = ask_each(client, others, &remote, &arguments).filter_map(async |(_, set)| targets_in(&set.ok()?).ok());
+    std::pin::pin!(views).next().await
+}
+
+fn targets_in(set: &Value) -> Result<Vec<Target>, Failure> {
+    let group = Group::from_value(set).map_err(|why| Failure::Refused(named(&why)))?;
     let mut targets: BTreeMap<Nid, Target> = BTreeMap::new();
     for (sid, member) in group.iter() {
         let target = targets.entry(member.nid);

@@ -171,7 +171,7 @@ impl Hosts {
         match client.try_call(call, client.timeout).await {
             Ok(answer) => Ok(answer.into_value()),
             Err(why) if why.kind == ErrorKind::UnknownService => Err(Failure::Refused(format!(
-                "no living member of {gid} hosts {kind:?}; `chinwag entities ls` lists the kinds"
+                "no living member of {gid} hosts {kind:?}; `chinwag entities ls` lists the kinds, and `chinwag offers ls` the names of keys"
             ))),
             Err(why) if why.kind == ErrorKind::UnknownMethod => {
                 Err(Failure::Refused(format!("{kind:?} is not a kind of entities")))

@@ -146,7 +146,7 @@ pub(super) async fn run(args: GroupsArgs) -> Result<(), Failure> {
             let json = connect.json;
             let client = Client::new(connect)?;
             // the connected node need not hold the group
-            let targets = cluster::targets(&client, &gid).await.ok();
+            let targets = cluster::targets_anywhere(&client, &gid).await;
             let sid = key_of(targets.as_deref().unwrap_or_default(), sid);
             if let Some(targets) = &targets {
                 note_if_unknown(&client, &gid, targets, &sid).await;

@@ -8,7 +8,7 @@ use crate::{
     output::escape::plain,
     verbs::{
         client::{Client, Failure},
-        cluster::{self, CALLS},
+        cluster::{self, CALLS, Target},
     },
 };
 
@@ -23,20 +23,22 @@ pub(super) async fn check_end_of(client: &Client) -> Result<(), Failure> {
     Err(refusal(&format!("{} has", client.node), &plain(&groups.join(", "))))
 }
 
-/// Checks that a group without its present members has a node that can take its values. `staying` are the members after an edit.
+/// Checks that a group which loses members has a node that can take its values. `staying` are the members after an edit.
 pub(super) async fn check_edit(client: &Client, gid: &Gid, staying: &[NodeAddr]) -> Result<(), Failure> {
-    let Ok(present) = cluster::targets(client, gid).await else { return Ok(()) };
-    let stays = |node: &NodeAddr| staying.iter().any(|other| other.is_same_node(node));
-    let Some(holder) = present.first().filter(|_| !gid.is_all() && !present.iter().any(|member| stays(&member.node)))
-    else {
-        return Ok(());
-    };
-    // a reference node does not say what it holds
-    let Ok(values) = names::of(&client.of(holder.node.clone()), gid, "values").await else { return Ok(()) };
-    if values.is_empty() || can_any_take_values(client, staying).await {
+    let Some(present) = cluster::targets_anywhere(client, gid).await.filter(|_| !gid.is_all()) else { return Ok(()) };
+    let is_removed = |member: &&Target| !staying.iter().any(|other| other.is_same_node(&member.node));
+    let removed = Vec::from_iter(present.iter().filter(is_removed));
+    if removed.is_empty() || can_any_take_values(client, staying).await {
         return Ok(());
     }
-    Err(refusal("the members that this removes have", gid.as_str()))
+    // a reference node does not say what it holds
+    let has_values = async |member: &Target| {
+        names::of(&client.of(member.node.clone()), gid, "values").await.is_ok_and(|values| !values.is_empty())
+    };
+    if stream::iter(removed).map(has_values).buffer_unordered(CALLS).any(std::future::ready).await {
+        return Err(refusal("the members that this removes have", gid.as_str()));
+    }
+    Ok(())
 }
 
 /// Returns whether one of some nodes runs and stays. A reference node has no lifecycle, and no values.

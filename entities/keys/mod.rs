@@ -17,6 +17,9 @@ use serde::{Serialize, de::DeserializeOwned};
 use self::{backing::Backing, rows::Rows};
 use crate::{finite::NonFinite, store::Store, unknown_fields::keep};
 
+/// The deepest JSON that `serde_json` reads.
+const MAX_DEPTH: usize = 127;
+
 /// Gives the actors of [`Group::per_key`] a store.
 pub trait PerKeyExt {
     /// Keeps the state of each key in a store. The state is the actor itself, as JSON of at most [`MAX_BYTES`](crate::MAX_BYTES).
@@ -42,5 +45,41 @@ impl<A: Actor<Context = Context<A>> + Serialize + DeserializeOwned> PerKeyExt fo
 fn write(actor: &impl Serialize) -> serde_json::Result<String> {
     let json = serde_json::to_string(actor)?;
     NonFinite::of(actor, &json)?.check()?;
+    if depth_of(&json) > MAX_DEPTH {
+        return Err(serde::ser::Error::custom(format_args!("its JSON is nested deeper than {MAX_DEPTH} levels")));
+    }
     Ok(json)
+}
+
+fn depth_of(json: &str) -> usize {
+    let (mut depth, mut deepest, mut is_in_text) = (0_usize, 0, false);
+    let mut bytes = json.bytes();
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'"' => is_in_text = !is_in_text,
+            b'[' | b'{' if !is_in_text => {
+                depth += 1;
+                deepest = deepest.max(depth);
+            }
+            b']' | b'}' if !is_in_text => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+    }
+    deepest
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_state_is_written_only_if_its_depth_lets_it_be_read() {
+        for depth in [MAX_DEPTH, MAX_DEPTH + 1] {
+            let state = (0..depth).fold(json!("[\"[{"), |inner, _| json!([inner]));
+            assert_eq!(write(&state).is_ok(), serde_json::from_str::<Value>(&state.to_string()).is_ok());
+        }
+    }
 }

@@ -1,8 +1,8 @@
 //! [`OwnedRow`]: the row of a key, as one instance writes it.
 //!
 //! An instance begins by writing the row with its own number as the writer, and each write expects the token of the last one. So an earlier
-//! instance can no longer write. A write that is not taken may follow one of this instance whose outcome was unknown: the writer in the row
-//! tells the two cases apart.
+//! instance can no longer write. A write that is not taken may follow one of this instance whose outcome was unknown. The row then has a
+//! token that this instance has drawn.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -59,9 +59,10 @@ pub(super) struct OwnedRow {
     keep: KeepFields,
     key: Arc<str>,
     header: Header,
-    /// The last token that the row is known to have had, and how many this instance has drawn.
+    /// The last token that the row is known to have had, how many this instance has drawn, and how many when a write was last confirmed.
     token: Option<i64>,
     drawn: u64,
+    confirmed: u64,
     /// The alarm by the clocks of the host and of the store. Each conversion makes it a little later.
     alarm: Option<(Instant, i64)>,
     /// The state that was loaded with its version, and how this host writes it. It is kept only if the two differ.
@@ -80,8 +81,18 @@ impl OwnedRow {
         check_name("key", &key).map_err(|why| StoreError::new(why.message))?;
         rows.learn_time().await?;
         let header = Header::default();
-        let mut owned =
-            OwnedRow { rows, keep, key, header, token: None, drawn: 0, alarm: None, loaded: None, rewritten: None };
+        let mut owned = OwnedRow {
+            rows,
+            keep,
+            key,
+            header,
+            token: None,
+            drawn: 0,
+            confirmed: 0,
+            alarm: None,
+            loaded: None,
+            rewritten: None,
+        };
         let mut first_writer = None;
         for _ in 0..MAX_ATTEMPTS {
             let found = owned.rows.load(&owned.key).await?;
@@ -117,15 +128,24 @@ impl OwnedRow {
 
     async fn commit(&mut self, state: Option<String>, alarm: Option<i64>) -> Result<Written, StoreError> {
         self.drawn += 1;
-        let token = (mix(self.header.writer.wrapping_add(self.drawn)) >> 1) as i64;
+        let token = self.token_of(self.drawn);
         let calls = serde_json::to_string(&self.header).map_err(StoreError::new)?;
         let expires = (state.is_none() && alarm.is_none()).then(|| self.rows.store.clock().now() + EMPTY_ROW_TIME);
         let row = Row { token, state, calls, outbox: None, alarm, due: alarm, expires };
         let written = self.rows.commit(&self.key, self.token, Arc::new(row)).await?;
         if matches!(written, Written::Yes) {
             self.token = Some(token);
+            self.confirmed = self.drawn;
         }
         Ok(written)
+    }
+
+    fn token_of(&self, write: u64) -> i64 {
+        (mix(self.header.writer.wrapping_add(write)) >> 1) as i64
+    }
+
+    fn has_drawn(&self, token: i64) -> bool {
+        (self.confirmed..=self.drawn).any(|write| self.token_of(write) == token)
     }
 
     /// Returns the JSON to store, which has the fields that only a later version of the program knows.
@@ -167,8 +187,8 @@ impl OwnedRow {
             }
             let row = self.rows.load(&self.key).await.map_err(failed)?;
             match row.and_then(|row| Some((Header::of(&row).ok()?, row.token))) {
-                Some((header, token)) if header.writer == writer => self.token = Some(token),
-                Some((Header { deleted: true, .. }, _)) => return Err(SaveError::Deleted),
+                Some((_, token)) if self.has_drawn(token) => self.token = Some(token),
+                Some((header, _)) if header.deleted || header.writer == writer => return Err(SaveError::Edited),
                 _ => return Err(SaveError::Outranked),
             }
         }

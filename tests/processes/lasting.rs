@@ -43,6 +43,23 @@ fn a_put_on_other_nodes_returns_once_they_have_the_values() {
 }
 
 #[test]
+fn an_edit_through_an_outsider_or_beside_a_dead_member_does_not_end_the_last_copy() {
+    let holder = start(&free(), &[]);
+    let seed = holder.node.to_string();
+    let outsider = Process::start(&["--port", "0", "--join", &seed]);
+    succeeds(&format!("counter shop sold --add 7 --connect {seed}"));
+    let assert_refused = |edit: String, through: &Process| {
+        let printed = typed(&format!("groups {edit} --connect {}", through.node), 400);
+        assert!(printed.code == Some(1) && printed.err.contains("last copy"), "{edit}: {}", printed.err);
+    };
+    wait_for(|| succeeds(&format!("members --connect {}", outsider.node)).contains(&seed).ok_or("alone".to_owned()));
+    assert_refused(format!("rem shop {seed}"), &outsider);
+    assert_refused(format!("put shop {}", free()), &outsider);
+    end(start(&free(), &["--join", &seed]), "-KILL");
+    assert_refused(format!("rem shop {seed}"), &holder);
+}
+
+#[test]
 fn a_command_that_would_end_the_last_copy_changes_nothing_without_force() {
     let node = start(&free(), &[]);
     let on_node = |command: &str| format!("{command} --connect {}", node.node);

@@ -137,7 +137,7 @@ async fn a_drain_fails_only_if_it_leaves_something_behind() {
     nodes[0].group("town").counter("visits").add(1).await.unwrap();
     assert!(command(nodes[0].addr(), "drain --strict").await.0);
     until("it is alone", async || nodes[1].group("town").members().await.unwrap().len() == 1).await;
-    let (is_clean, said) = command(nodes[1].addr(), "drain").await;
+    let (is_clean, said) = command(nodes[1].addr(), "drain --force").await;
     assert!(!is_clean && said.contains("has ended") && said.contains("has not handed over everything"), "{said}");
 }
 

@@ -152,7 +152,11 @@ fn a_read_is_refused_while_all_holders_are_silent_until_an_operator_declares_the
         let refused = read(&newcomer).await.unwrap_err();
         assert_eq!((&refused.kind, refused.performed()), (&ErrorKind::Busy, Performed::No), "{refused}");
         let adding = newcomer.call(Gid::new("web").unwrap(), "counters", "add", ("visits", 1)).await;
-        assert_eq!((adding.unwrap_err().performed(), held(&newcomer)), (Performed::No, (None, 0)));
+        assert_eq!(
+            (adding.unwrap_err().performed(), newcomer.group("web").counter("visits").get()),
+            (Performed::No, 0)
+        );
+        assert_eq!(kind(flags.get("dark")), ErrorKind::Busy);
         // the released wait gives up, and the new one says so
         assert_eq!((flags.synced().await, kind(flags.caught_up().await)), (Ok(()), ErrorKind::Busy));
         sleep(sized(MINUTE / 6, MINUTE)).await;

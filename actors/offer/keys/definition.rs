@@ -426,7 +426,8 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
             || CallError::new(ErrorKind::Reserved, format!("this node hosts the keys of {name} in {gid} already"));
         let hosting = hostings.add(&fact).ok_or_else(is_hosted)?;
         let part_name = format!("{KEYS_PART_PREFIX}{gid}.{name}");
-        let config = Config::new(recipe.moving.is_some(), max_instances);
+        let mut config = Config::new(recipe.moving.is_some(), max_instances);
+        config.has_store = recipe.storing.is_some();
         let saves_state = recipe.before_stop.is_some();
         let store = recipe.storing.as_ref().map(|storing| storing.store.clone());
         let plan = Plan {

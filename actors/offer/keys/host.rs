@@ -532,8 +532,7 @@ impl HostTask {
                     self.pending.add(shared.wiring.time.now(), &key, "without a host that can use its state");
                 }
                 Output::Lost(key, why, state) => {
-                    let row = state.as_ref().and_then(|state| Label::detach(state).ok()?.0.row);
-                    if !row.is_some_and(|row| row.is_saved) {
+                    if !state.as_ref().is_some_and(is_stored) {
                         self.report_loss(&key, &why);
                     }
                     self.lost += 1;
@@ -633,6 +632,11 @@ impl HostTask {
             !is_same
         });
     }
+}
+
+/// Returns whether the store has a state that was on its way.
+fn is_stored(state: &Packed) -> bool {
+    state.bytes().is_empty() || Label::detach(state).is_ok_and(|(label, _)| label.row.is_some_and(|row| row.is_saved))
 }
 
 async fn open(shared: &Shared, key: Text, term: Term, kept: &Kept) {

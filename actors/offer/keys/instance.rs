@@ -255,18 +255,20 @@ async fn live<A: Actor<Context = Context<A>>>(
         Life { recipe, actor, turn, persistence, dismissal, unanswered, taken: 0, active_at, awaited_by: None };
     // an error means that the node has ended, and so does the order
     let _ = started.send(Ok(()));
-    let (ended, finished) = match life.serve(&wiring, &mut order, &*ask_to_close).await {
+    let (ended, closing, finished) = match life.serve(&wiring, &mut order, &*ask_to_close).await {
         Ok(None) => return,
-        Ok(Some(Order { name, closing, ended })) => (ended, Box::pin(life.finish(&wiring, name, closing)).await),
+        Ok(Some(Order { name, closing, ended })) => {
+            (ended, closing, Box::pin(life.finish(&wiring, name, closing)).await)
+        }
         Err(end) => {
             ask_to_close(Closing::Stopped);
-            let Ok(Order { ended, .. }) = order.await else { return };
-            (ended, Err(end))
+            let Ok(Order { ended, closing, .. }) = order.await else { return };
+            (ended, closing, Err(end))
         }
     };
     let ending = match finished {
         Ok(ending) => ending,
-        Err(end) => Box::pin(life.remains_of(end, is_new)).await,
+        Err(end) => Box::pin(life.remains_of(end, closing, is_new)).await,
     };
     drop(life);
     let _ = ended.send(ending);
@@ -442,7 +444,7 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
     async fn save_last_state(&mut self, closing: Closing) -> Result<(), String> {
         let Some(persistence) = &mut self.persistence else { return Ok(()) };
         match persistence.finish(closing).await {
-            Err(SaveError::Deleted) => {}
+            Err(SaveError::Edited) => {}
             // the host has counted that
             Err(SaveError::Outranked) if closing == Closing::Outranked => {}
             Err(SaveError::Outranked) => persistence.saver.note_outranked(),
@@ -452,9 +454,15 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
     }
 
     /// Returns what an actor has left that has stopped by itself. One that `is_new` has not come from another host.
-    async fn remains_of(&mut self, end: InstanceEnd<A>, is_new: bool) -> Ending {
+    async fn remains_of(&mut self, end: InstanceEnd<A>, closing: Closing, is_new: bool) -> Ending {
         let has_just_started = self.active_at.elapsed() < FIRST_MESSAGE_TIME;
-        let loss = self.save_last_state(Closing::Stopped).await.err();
+        let closing = if closing == Closing::Outranked { closing } else { Closing::Stopped };
+        let loss = self.save_last_state(closing).await.err();
+        // a further instance for its mailbox would outrank the one that is to stay
+        if closing == Closing::Outranked || self.persistence.as_ref().is_some_and(|stored| stored.saver.is_outranked())
+        {
+            return loss.map_or(Ending::Nothing, Ending::Lost);
+        }
         let (InstanceEnd::Stopped(Some(mailbox)) | InstanceEnd::Panicked(mailbox)) = end else {
             return loss.map_or(Ending::Nothing, Ending::Lost);
         };

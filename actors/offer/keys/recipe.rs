@@ -60,7 +60,7 @@ pub(super) struct Storing<A> {
 
 /// What the last instance has left to the next one.
 pub(super) enum State {
-    /// It has a [`Label`].
+    /// It has a [`Label`], unless it is empty and stands for the stored state.
     Written(Packed),
     Unwritten(Box<dyn Any + Send>),
 }
@@ -127,6 +127,7 @@ impl<A: Actor<Context = Context<A>>> Recipe<A> {
         state: Option<State>,
     ) -> Result<Constructed<A>, Failure> {
         let (mut label, mut source) = match state {
+            Some(State::Written(state)) if state.bytes().is_empty() && self.storing.is_some() => (None, None),
             Some(State::Written(state)) => {
                 let (label, state) = Label::detach(&state).map_err(Failure::Unreadable)?;
                 (label.row, Some(Source::Written(state)))

@@ -153,6 +153,10 @@ impl<A> Saver<A> {
         self.is_behind.get()
     }
 
+    pub(super) fn is_outranked(&self) -> bool {
+        matches!(*self.failure.borrow(), Some(SaveError::Outranked))
+    }
+
     /// Returns whether an instance that stopped now could not come back with its state.
     pub(super) fn lacks_store(&self) -> bool {
         self.is_behind() || self.figures.lock().outage.is_some()
@@ -193,7 +197,7 @@ impl<A> Saver<A> {
                 Err(failure) => {
                     match failure {
                         SaveError::Outranked => ask_to_close(Closing::Outranked),
-                        SaveError::Deleted => ask_to_close(Closing::Idle),
+                        SaveError::Edited => ask_to_close(Closing::Idle),
                         SaveError::Refused(_) | SaveError::Failed(_) => {}
                     }
                     sleep(pauses.pause()).await;
@@ -206,7 +210,7 @@ impl<A> Saver<A> {
     fn tell_waiters(&self, most: usize, outcome: &Result<(), SaveError>) {
         let error = |why: &SaveError| {
             let kind = match why {
-                SaveError::Outranked | SaveError::Deleted => ErrorKind::Stopping,
+                SaveError::Outranked | SaveError::Edited => ErrorKind::Stopping,
                 SaveError::Refused(_) => ErrorKind::BadArgument,
                 SaveError::Failed(_) => ErrorKind::Interrupted,
             };
@@ -227,7 +231,7 @@ impl<A> Saver<A> {
                 figures.saves += 1;
                 figures.unsaved.remove(&self.name.key);
             }
-            Err(SaveError::Outranked | SaveError::Deleted) => {}
+            Err(SaveError::Outranked | SaveError::Edited) => {}
             Err(why) => {
                 figures.failed += 1;
                 let is_news = figures.unsaved.is_empty() || matches!(why, SaveError::Refused(_));

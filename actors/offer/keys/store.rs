@@ -34,9 +34,9 @@ pub enum SaveError {
     /// Another instance has claimed the row.
     #[error("a later instance has taken its state over")]
     Outranked,
-    /// An operator has deleted the state.
-    #[error("an operator has deleted its state")]
-    Deleted,
+    /// An operator has changed or deleted the row.
+    #[error("an operator has changed or deleted its state")]
+    Edited,
     /// The store does not take this snapshot.
     #[error("{0}")]
     Refused(String),

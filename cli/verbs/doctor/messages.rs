@@ -51,7 +51,8 @@ pub(super) fn examine(members: &[(String, Metrics)], findings: &mut Findings) {
                      `chinwag entities delete GROUP KIND KEY` deletes a state that cannot be read."
             } else if part.starts_with("keys.") {
                 "Start or reconnect the members that it waits for. For a key that is stuck, look at its constructor, its handlers and \
-                 `before_stop`. The host then goes on by itself."
+                 `before_stop`. For a state that is not saved, repair the store or the state. The host then goes on by itself. A stored \
+                 state that no host can read needs a version that can, or `chinwag entities delete GROUP NAME KEY`."
             } else if part == "a transfer" {
                 "Give all nodes the same --max-message and --max-values. The transfer then goes on by itself."
             } else if part == "singleton actors" {

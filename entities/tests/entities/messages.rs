@@ -279,7 +279,7 @@ fn ids_and_messages_outlast_the_upgrade_of_the_tables_and_a_change_of_their_host
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_key_keeps_its_last_ids_for_a_day_and_the_store_no_more_of_them() {
     in_bank(
-        |entities| entities.idle_after(Duration::from_secs(1)),
+        |entities| entities.idle_after(Duration::from_secs(1)).keep_ids_for(Duration::from_secs(5)),
         async |bank| {
             let call = |id: u64| bank.account("ada").send_with_id(&id.to_string(), Perform(vec![Add(1)]));
             let entries = async || bank.store.load_entries("account", &["ada".into()], 0).await.unwrap()[0].len();

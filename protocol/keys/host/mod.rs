@@ -48,6 +48,8 @@ pub struct Time {
 pub struct Config {
     /// Whether an instance can give its state to the next one.
     pub moves_state: bool,
+    /// Whether a key without a state that moves begins with a stored one. An empty state stands for that on its way to another host.
+    pub has_store: bool,
     /// The most keys that the host holds.
     pub max_keys: usize,
 }
@@ -55,7 +57,7 @@ pub struct Config {
 impl Config {
     /// Creates the choices for a name.
     pub const fn new(moves_state: bool, max_keys: usize) -> Config {
-        Config { moves_state, max_keys }
+        Config { moves_state, has_store: false, max_keys }
     }
 }
 

@@ -139,8 +139,11 @@ impl Host {
 
     /// Offers the only copy of a state that this host cannot read to the others. Returns false if the host has no such state.
     pub(super) fn offer_unreadable(&mut self, time: Time, key: &Text, why: &str) -> bool {
-        let (Some(restoring), Some(held)) = (self.restoring.remove(key), self.keys.get_mut(key)) else { return false };
-        let mut stopped = StoppedState::new(restoring.state);
+        let Some(held) = self.keys.get_mut(key) else { return false };
+        let is_stored = self.config.has_store && matches!(held.phase, InstancePhase::Starting { giver: None, .. });
+        let state = self.restoring.remove(key).map(|restoring| restoring.state);
+        let Some(state) = state.or_else(|| is_stored.then(|| Bytes::new().into())) else { return false };
+        let mut stopped = StoppedState::new(state);
         stopped.unreadable = Some(why.to_owned());
         held.phase = InstancePhase::Stopped(stopped);
         self.offer_state(time, key);

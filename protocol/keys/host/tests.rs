@@ -7,7 +7,7 @@ use crate::{
 };
 
 const KEYS: [&str; 3] = ["a", "b", "c"];
-const CONFIG: Config = Config { moves_state: true, max_keys: 100 };
+const CONFIG: Config = Config { moves_state: true, has_store: false, max_keys: 100 };
 
 fn nid(index: usize) -> Nid {
     NodeAddr::new("127.0.0.1", 8_000 + index as u16).key()

@@ -3,6 +3,7 @@
 use std::convert::identity;
 
 use chinwag::{Performed, protocol::call::ErrorCode};
+use futures_util::future::join;
 
 use super::*;
 
@@ -91,5 +92,21 @@ fn a_state_that_is_offered_again_does_not_replace_what_its_first_taker_has_saved
         library.net.vanish(taker);
         library.net.advance(60 * SECOND).await;
         assert_eq!(library.read().await.lines, [1, 2]);
+    });
+}
+
+#[test]
+fn an_earlier_instance_that_stops_itself_does_not_take_the_row_back_for_its_mailbox() {
+    in_library(identity, async |library| {
+        library.write(1).await.unwrap();
+        let cut_off = library.read().await.host;
+        library.net.partition([vec![cut_off], Vec::from_iter((0..4).filter(|node| *node != cut_off))]);
+        library.net.advance(15 * SECOND).await;
+        library.write(2).await.unwrap();
+        let earlier = library.net.node(cut_off).group(GROUP).addr::<Book>("books").key("a");
+        let (_, left) = join(earlier.send(Edit::AddSaveAndStop(3)), earlier.send(Write(4))).await;
+        assert!(left.is_err());
+        library.write(5).await.unwrap();
+        assert_eq!(library.stored().await, [1, 2, 5]);
     });
 }

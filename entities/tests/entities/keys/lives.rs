@@ -144,6 +144,32 @@ fn a_state_is_migrated_whether_it_moves_or_is_loaded_and_a_later_one_is_left_alo
         let why = library.book().send(Read).await.unwrap_err();
         assert!(why.has_code(ErrorCode::KeyNotStarted) && why.message.contains("has the version 2"), "{why}");
         assert_eq!(library.stored().await, [7, 0, 1, 8]);
+
+        // whichever host can read it gets the key, also if another one owns it
+        for able in 0..3 {
+            library.net.state::<Release>().0.set(1);
+            library.crash_all().await;
+            library.net.state::<Release>().0.set(2);
+            library.drain(able).await;
+            library.restart([able]).await;
+            let Contents { lines, host, .. } = library.read().await;
+            assert_eq!((lines, host), (vec![7, 0, 1, 8], able));
+        }
+    });
+}
+
+#[test]
+fn an_edit_in_the_database_wins_over_the_instance_that_runs() {
+    in_library(identity, async |library| {
+        library.write(1).await.unwrap();
+        let kind = format!("books@{GROUP}");
+        let row = library.store.load(&kind, &["a".into()]).await.unwrap().remove(0).unwrap();
+        let expected = Some(row.token);
+        let row = Row { token: 1, state: row.state.as_ref().map(|state| state.replace("[1]", "[50]")), ..row };
+        library.store.commit(&kind, &[Change { key: "a".into(), expected, row: Arc::new(row) }]).await.unwrap();
+        assert!(library.write(2).await.unwrap_err().message.contains("an operator"));
+        library.net.advance(SECOND).await;
+        assert_eq!(library.read().await.lines, [50]);
     });
 }
 

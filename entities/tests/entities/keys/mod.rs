@@ -7,8 +7,8 @@ mod swarm;
 use std::{cell::Cell, time::Duration};
 
 use actix::{
-    Actor, ActorContext as _, AsyncContext as _, Context, Handler, Message, MessageResult, ResponseFuture,
-    WrapFuture as _,
+    Actor, ActorContext as _, ActorFutureExt as _, AsyncContext as _, Context, Handler, Message, MessageResult,
+    ResponseFuture, WrapFuture as _,
 };
 use chinwag::{CallError, Draining, Guest, Guests, Left, Node, NodeHandle, PerKey, RemoteAddr, Value, takes};
 use chinwag_entities::{PerKeyExt as _, Store, Stored as _, store::MemoryStore};
@@ -55,6 +55,7 @@ enum Edit {
     Add(u64),
     AddLater(u64),
     AddLaterAndStop(u64),
+    AddSaveAndStop(u64),
     AddAndHang(u64),
     AddAndPanic(u64),
     Grow(usize),
@@ -75,6 +76,10 @@ impl Handler<Edit> for Book {
                     book.lines.push(line);
                     context.stop();
                 });
+            }
+            Edit::AddSaveAndStop(line) => {
+                self.lines.push(line);
+                context.wait(self.save().into_actor(self).map(|_, _, context| context.stop()));
             }
             Edit::AddAndHang(line) => {
                 self.lines.push(line);
