@@ -137,8 +137,21 @@ async fn a_drain_fails_only_if_it_leaves_something_behind() {
     nodes[0].group("town").counter("visits").add(1).await.unwrap();
     assert!(command(nodes[0].addr(), "drain --strict").await.0);
     until("it is alone", async || nodes[1].group("town").members().await.unwrap().len() == 1).await;
-    let (is_clean, said) = command(nodes[1].addr(), "drain --force").await;
+    assert!(command(nodes[1].addr(), "drain --force").await.0);
+
+    let alone = town(1).await;
+    alone[0].add_part("ledger", Stubborn).await.unwrap();
+    let (is_clean, said) = command(alone[0].addr(), "drain").await;
     assert!(!is_clean && said.contains("has ended") && said.contains("has not handed over everything"), "{said}");
+}
+
+/// A part that cannot hand its state over.
+struct Stubborn;
+
+impl chinwag::Part for Stubborn {
+    async fn hand_over(&self, _: &chinwag::Progress) -> Result<(), chinwag::CallError> {
+        Err(chinwag::CallError::stopping("nobody takes it"))
+    }
 }
 
 #[tokio::test]

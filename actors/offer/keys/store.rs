@@ -1,10 +1,11 @@
 //! [`KeyStore`]: what keeps the states of keys outside their hosts. The crate `chinwag-entities` implements it on its stores.
 
-use std::sync::Arc;
+use std::{pin::Pin, sync::Arc};
 
 use chinwag_protocol::{call::CallError, value::Value};
-use futures_util::future::LocalBoxFuture;
 use tokio::time::Instant;
+
+type Operation<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// What is stored of one key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,23 +52,23 @@ pub trait KeyRow: std::fmt::Debug {
     fn note_loaded(&mut self, json: Arc<str>);
 
     /// Replaces the row, and returns once that is durable.
-    fn write<'a>(&'a mut self, snapshot: &'a Snapshot) -> LocalBoxFuture<'a, Result<(), SaveError>>;
+    fn write<'a>(&'a mut self, snapshot: &'a Snapshot) -> Operation<'a, Result<(), SaveError>>;
 }
 
 /// The stored states of one name. [`PerKey::stored_in`](super::PerKey::stored_in) takes it. Each method but `serve` ends within a few seconds.
 pub trait KeyStore: Send + Sync + 'static {
     /// Does the store's own work on the node's thread. It is dropped when the node no longer hosts the name.
-    fn serve(&self) -> LocalBoxFuture<'_, ()>;
+    fn serve(&self) -> Operation<'_, ()>;
 
     /// Loads a row, and takes it from any earlier instance. `writer` tells this instance from all others.
-    fn claim(self: Arc<Self>, key: &str, writer: u64) -> LocalBoxFuture<'static, Result<Claim, String>>;
+    fn claim(self: Arc<Self>, key: &str, writer: u64) -> Operation<'static, Result<Claim, String>>;
 
     /// Returns some of the keys whose alarms are due. Further calls go round all of them.
-    fn due(&self) -> LocalBoxFuture<'_, Result<Vec<String>, String>>;
+    fn due(&self) -> Operation<'_, Result<Vec<String>, String>>;
 
     /// Answers an operator's `@keys`, `@inspect` or `@delete`.
-    fn answer<'a>(&'a self, method: &'a str, message: Value) -> LocalBoxFuture<'a, Result<Value, CallError>>;
+    fn answer<'a>(&'a self, method: &'a str, message: Value) -> Operation<'a, Result<Value, CallError>>;
 
     /// Ends the host's use of the store, after its last key.
-    fn close(&self) -> LocalBoxFuture<'_, ()>;
+    fn close(&self) -> Operation<'_, ()>;
 }

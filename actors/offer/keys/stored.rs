@@ -1,10 +1,9 @@
 //! [`Stored`]: what the actor of a key can ask of its store.
 
-use std::{rc::Rc, time::Duration};
+use std::{pin::Pin, rc::Rc, time::Duration};
 
 use actix::{Actor, ActorContext as _, Context};
 use chinwag_protocol::call::{CallError, ErrorKind};
-use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::saving::Saver;
@@ -12,6 +11,8 @@ use crate::runtime::turn::lent;
 
 /// The longest delay of an alarm. A longer one could overflow the clock.
 const MAX_DELAY: Duration = Duration::from_hours(100 * 365 * 24);
+
+type Confirmation = Pin<Box<dyn Future<Output = Result<(), CallError>> + Send>>;
 
 /// The methods of an actor whose key [has a store](super::PerKey::stored_in). Call them in its handlers, timers and `started`.
 ///
@@ -21,13 +22,13 @@ const MAX_DELAY: Duration = Duration::from_hours(100 * 365 * 24);
 /// change, and the host goes on trying.
 pub trait Stored: Actor<Context = Context<Self>> {
     /// Saves the actor as it is now. A handler that answers after this future has answered with a state that outlasts any crash.
-    fn save(&self) -> BoxFuture<'static, Result<(), CallError>> {
+    fn save(&self) -> Confirmation {
         confirm(|saver| saver.look(self))
     }
 
     /// Sets the key's one alarm, and saves the actor. The alarm starts the key if need be, and then runs
     /// [`on_alarm`](super::PerKey::on_alarm). It is never early. After a crash, it can run again.
-    fn set_alarm(&self, delay: Duration) -> BoxFuture<'static, Result<(), CallError>> {
+    fn set_alarm(&self, delay: Duration) -> Confirmation {
         confirm(|saver| {
             saver.alarm.set(Some(Instant::now() + delay.min(MAX_DELAY)));
             saver.look(self);
@@ -35,7 +36,7 @@ pub trait Stored: Actor<Context = Context<Self>> {
     }
 
     /// Removes the alarm, and saves the actor.
-    fn clear_alarm(&self) -> BoxFuture<'static, Result<(), CallError>> {
+    fn clear_alarm(&self) -> Confirmation {
         confirm(|saver| {
             saver.alarm.set(None);
             saver.look(self);
@@ -53,7 +54,7 @@ pub trait Stored: Actor<Context = Context<Self>> {
 
 impl<A: Actor<Context = Context<A>>> Stored for A {}
 
-fn confirm<A: 'static>(change: impl FnOnce(&Saver<A>)) -> BoxFuture<'static, Result<(), CallError>> {
+fn confirm<A: 'static>(change: impl FnOnce(&Saver<A>)) -> Confirmation {
     let saver: Option<Rc<Saver<A>>> = lent().filter(|saver: &Rc<Saver<A>>| !saver.is_deleted());
     let confirmation = saver.map(|saver| {
         change(&saver);
