@@ -140,7 +140,7 @@ async fn a_drain_fails_only_if_it_leaves_something_behind() {
     assert!(command(nodes[1].addr(), "drain --force").await.0);
 
     let alone = town(1).await;
-    alone[0].add_part("ledger", Stubborn).await.unwrap();
+    alone[0].handle().add_part("ledger", Stubborn).await.unwrap();
     let (is_clean, said) = command(alone[0].addr(), "drain").await;
     assert!(!is_clean && said.contains("has ended") && said.contains("has not handed over everything"), "{said}");
 }
