@@ -239,6 +239,7 @@ async fn a_state_file_that_is_removed_under_its_node_is_written_again() {
     fs::remove_file(&state).unwrap();
     node.stop().await;
     let node = start().await.unwrap();
+    node.ready().await.unwrap();
     assert_eq!(node.group("town").map::<String, String>("notes").entries().unwrap().len(), 6);
     node.stop().await;
 }
@@ -254,6 +255,7 @@ async fn a_state_file_that_is_replaced_by_its_copy_loses_no_later_write() {
     node.group("town").map::<String, bool>("flags").set("dark", true).await.unwrap();
     node.stop().await;
     let node = start().await.unwrap();
+    node.ready().await.unwrap();
     assert_eq!(node.group("town").map::<String, bool>("flags").entries().unwrap().len(), 1);
     node.stop().await;
 }
