@@ -26,7 +26,7 @@ use tokio::{
 
 use super::{state::Host, status::PURGES, watchers::LEASE};
 use crate::{
-    store::{DueRow, DueRows},
+    store::{DueRow, DueRows, MAX_PURGED, PURGE_PERIOD},
     wire::{Envelope, NO_TIMER, WAKE},
 };
 
@@ -41,10 +41,6 @@ const MAX_WAKES: usize = 1_024;
 
 /// The most idle entities that are dropped in a period, so that a million of them do not block the thread.
 const MAX_EVICTED: usize = 16_384;
-
-/// How often the rows of deleted entities are purged, and how many at a time.
-const PURGE_PERIOD: Duration = Duration::from_mins(1);
-const MAX_PURGED: usize = 1_024;
 
 /// For how long after the last row that could not be served there are two passes. A guess.
 const UNSERVED_TIME: Duration = Duration::from_secs(10);

@@ -1,6 +1,6 @@
 //! [`Backing`]: a [`Store`](crate::Store) as the host of keys uses it.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use chinwag::{
     CallError, ErrorKind, Value,
@@ -17,13 +17,9 @@ use super::{
 };
 use crate::{
     query::{ListKeys, Shown},
-    store::{DueRow, StoreError, Use},
+    store::{DueRow, MAX_PURGED, PURGE_PERIOD, StoreError, Use},
     wire::{INSPECT, KEYS, bad_argument, brief, check_name, read_plain},
 };
-
-/// How often the rows of deleted keys are purged, and how many at a time.
-const PURGE_PERIOD: Duration = Duration::from_mins(1);
-const MAX_PURGED: usize = 1_024;
 
 pub(super) struct Backing {
     rows: Arc<Rows>,

@@ -7,6 +7,10 @@ use tokio::time::timeout;
 /// How long the store may take. It leaves a call with the default deadline the time to try another host.
 const STORE_TIME: Duration = Duration::from_secs(3);
 
+/// How often a host purges the rows that have expired, and how many at a time.
+pub(crate) const PURGE_PERIOD: Duration = Duration::from_mins(1);
+pub(crate) const MAX_PURGED: usize = 1_024;
+
 /// Why a store has failed.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]

@@ -19,6 +19,6 @@ pub use self::{
     memory::MemoryStore,
 };
 pub(crate) use self::{
-    backend::{in_time, one_for_each},
+    backend::{MAX_PURGED, PURGE_PERIOD, in_time, one_for_each},
     handle::{Identity, Use},
 };

@@ -7,15 +7,20 @@ use futures_util::future::join;
 
 use super::*;
 
+/// Saves line 1, cuts its host off, and saves line 2 in a later instance. Returns the address of the earlier one.
+async fn two_instances(library: &Library) -> RemoteAddr<Book> {
+    library.write(1).await.unwrap();
+    let cut_off = library.read().await.host;
+    library.net.partition([vec![cut_off], Vec::from_iter((0..4).filter(|node| *node != cut_off))]);
+    library.net.advance(15 * SECOND).await;
+    library.write(2).await.unwrap();
+    library.net.node(cut_off).group(GROUP).addr::<Book>("books").key("a")
+}
+
 #[test]
 fn of_two_instances_only_the_later_one_saves() {
     in_library(identity, async |library| {
-        library.write(1).await.unwrap();
-        let cut_off = library.read().await.host;
-        library.net.partition([vec![cut_off], Vec::from_iter((0..4).filter(|node| *node != cut_off))]);
-        library.net.advance(15 * SECOND).await;
-        library.write(2).await.unwrap();
-        let earlier = library.net.node(cut_off).group(GROUP).addr::<Book>("books").key("a");
+        let earlier = two_instances(&library).await;
         let why = earlier.send(Write(3)).await.unwrap().unwrap_err();
         assert!(why.message.contains("a later instance"), "{why}");
         library.net.heal();
@@ -98,12 +103,7 @@ fn a_state_that_is_offered_again_does_not_replace_what_its_first_taker_has_saved
 #[test]
 fn an_earlier_instance_that_stops_itself_does_not_take_the_row_back_for_its_mailbox() {
     in_library(identity, async |library| {
-        library.write(1).await.unwrap();
-        let cut_off = library.read().await.host;
-        library.net.partition([vec![cut_off], Vec::from_iter((0..4).filter(|node| *node != cut_off))]);
-        library.net.advance(15 * SECOND).await;
-        library.write(2).await.unwrap();
-        let earlier = library.net.node(cut_off).group(GROUP).addr::<Book>("books").key("a");
+        let earlier = two_instances(&library).await;
         let (_, left) = join(earlier.send(Edit::AddSaveAndStop(3)), earlier.send(Write(4))).await;
         assert!(left.is_err());
         library.write(5).await.unwrap();
