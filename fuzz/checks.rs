@@ -11,13 +11,16 @@ use chinwag_protocol::call::{Answer, Call};
 use chinwag_protocol::durable::{self, Change, Memory};
 use chinwag_protocol::identity::{Gid, NodeAddr};
 use chinwag_protocol::keys;
-use chinwag_protocol::link::{self, CallerEnd, Frames, posts::Post, shared::SharedPost};
 use chinwag_protocol::packed::{Packed, read_result};
 use chinwag_protocol::peer::{self, Body, Method, Outgoing, Request};
 use chinwag_protocol::value::Value;
 use chinwag_protocol::wire::{
     self, Form, Limits, decode_arguments, decode_pair, decode_plain, encode, encode_arguments, encode_pair,
     encode_plain_within, encode_pretty_within, encode_within, encoded_len, encoded_len_within,
+};
+use chinwag_protocol::{
+    link::{self, CallerEnd, Frames},
+    stream::Post,
 };
 
 use listener::Listener;
@@ -248,11 +251,9 @@ pub fn links(bytes: &[u8]) {
 
 /// What is read from a packed message is read again after it has been packed.
 fn packed(message: &Packed) {
-    if let Some(Ok(post)) = message.as_blob().as_ref().map(Post::read) {
-        assert_eq!(post.pack(&[]).as_blob().as_ref().map(Post::read), Some(Ok(post)));
-    }
-    if let Some(Ok(post)) = message.as_blob().as_ref().map(SharedPost::read) {
-        assert_eq!(post.parts().map(|(_, _, letters)| letters.len()).sum::<usize>(), post.letters.len());
+    if let Some(Ok(Some(post))) = message.as_blob().as_ref().map(Post::read) {
+        let copied = Vec::from_iter(post.parts().flat_map(|part| post.copy_of(&part).0));
+        assert_eq!(copied, post.letters);
     }
     if let Ok(batch) = message.read::<keys::Batch>() {
         assert!(batch.holding_time().as_secs() <= 1);

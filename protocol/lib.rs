@@ -145,6 +145,7 @@ pub mod singleton;
 pub mod tenure;
 
 pub mod spilling;
+pub mod stream;
 mod stringify;
 pub mod swim;
 pub mod sync;

@@ -1,4 +1,4 @@
-//! Letters for which nobody waits, and which are never tried again: those of a shared stream, and a lone rumor.
+//! Letters for which nobody waits, and which are never tried again: those for an unnamed actor that keeps up, and a lone rumor.
 //!
 //! They need no task. Each is counted, and reported if it has failed, on the thread that answers it, which wakes nobody.
 
@@ -10,7 +10,7 @@ use std::{
 
 use chinwag_protocol::{
     call::{CallContext, ErrorKind},
-    link::posts::Letter,
+    stream::Letter,
     sync::{Mutex, MutexGuard},
     value::Text,
 };

@@ -39,13 +39,14 @@ use chinwag_protocol::{
     call::{Call, CallError, Client, ErrorKind, Reply},
     identity::{Gid, Nid},
     keys::listed_method,
-    link::posts::{Causes, Letter, MOST_LETTERS},
     release_if_empty,
+    stream::{Causes, Letter, MAX_LETTERS},
     value::{Text, memory_bytes},
 };
 use futures_util::future::join_all;
 use tokio::{sync::Mutex, time::Instant};
 
+pub(crate) use self::unattended::DirectParts;
 use super::{
     pipeline::Pipeline,
     rights::{check_rights, may_ship_code},
@@ -63,7 +64,6 @@ use crate::{
     persistence::backlog::Receipt,
     request::letters::LetterSet,
     runtime::{
-        errors::has_stopped,
         task::spawn,
         work::{Work, WorkToken},
     },
@@ -88,7 +88,7 @@ const MAX_BATCH_TIME: Duration = Duration::from_millis(100);
 const MAX_WITH_UNNAMED: usize = 4_096;
 
 /// The same for the instance of a key, which has to work them off before it moves. One batch keeps it busy until the next is there.
-const MAX_WITH_KEY: usize = MOST_LETTERS;
+const MAX_WITH_KEY: usize = MAX_LETTERS;
 
 /// The messages that a node has accepted.
 pub(crate) struct Inbox {
@@ -311,20 +311,13 @@ impl Inbox {
     /// Checks that the sender may make the call of some letters, and that this node has the method of one.
     ///
     /// # Errors
-    /// The refusals of the pipeline that are known now. A missing service or method is [`ErrorKind::NoOffer`], so that the
-    /// sender does not conclude that this node lacks `comm.post`.
+    /// The refusals of the pipeline that are known now. A missing method of an unnamed actor is only counted when its letters are run.
     pub(crate) fn check(&self, call: &Call, letters: &[Letter]) -> Result<(), CallError> {
         check_rights(call)?;
         if is_unnamed(&call.service) {
-            // The sender closes its address after this error, so a missing method is only counted here.
-            let offered = self.pipeline.caller.wiring().offers.find(&call.service);
-            let runs = offered.is_some_and(|offered| offered.takes_messages());
-            return if runs { Ok(()) } else { Err(has_stopped(&call.service)) };
+            return Ok(());
         }
-        match self.lacks_all(call.clone(), letters) {
-            Some(why) => Err(CallError::new(ErrorKind::NoOffer, why.message)),
-            None => Ok(()),
-        }
+        self.lacks_all(call.clone(), letters).map_or(Ok(()), Err)
     }
 
     /// Returns the error of a call whose method is missing, unless the method of one of the letters exists.
@@ -534,7 +527,7 @@ impl Inbox {
         of_lines.chain(self.waiting_unattended())
     }
 
-    /// Describes the unnamed actors that have several letters of shared streams in their mailboxes.
+    /// Describes the unnamed actors that have several letters in their mailboxes that have needed no line.
     fn waiting_unattended(&self) -> impl Iterator<Item = WaitingLine> {
         let mut oldest = BTreeMap::<Text, (Instant, usize)>::new();
         for batch in self.unattended().into_iter().filter(|batch| batch.kind == MessageKind::OneWay) {

@@ -22,6 +22,7 @@
 //! [`Performed::Yes`]: chinwag_protocol::call::Performed::Yes
 
 mod expiries;
+mod in_turn;
 pub(crate) mod inbox;
 pub(crate) mod offered;
 pub(crate) mod pipeline;

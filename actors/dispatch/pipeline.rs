@@ -23,6 +23,7 @@ use futures_util::{
 use tokio::time::Instant;
 
 use super::{
+    in_turn::IncomingStreams,
     offered::OfferedService,
     rights::{check_rights, check_rights_of_packed},
     route::{Kind, Route},
@@ -70,6 +71,7 @@ pub(crate) struct Pipeline {
     pub state: Rc<NodeState>,
     pub caller: Caller,
     pub table: Arc<Published<Table>>,
+    pub streams: IncomingStreams,
     explain: Explain,
     pass_on: PassOn,
 }
@@ -111,11 +113,11 @@ impl Pipeline {
         explain: Explain,
         pass_on: PassOn,
     ) -> Pipeline {
-        Pipeline { state, caller, table, explain, pass_on }
+        Pipeline { state, caller, table, streams: IncomingStreams::default(), explain, pass_on }
     }
 
     /// Admits, routes and invokes a call that its caller may make.
-    fn enter<F: Form>(self: Rc<Pipeline>, source: Source, request: Request, form: F) -> Response<F::Answer> {
+    fn enter<F: Form>(self: Rc<Pipeline>, source: Source, mut request: Request, form: F) -> Response<F::Answer> {
         debug_assert_eq!(request.is_one_way, source == Source::Inbox, "{}", request.call);
         let permit = match self.admit(source, &request.call) {
             Ok(permit) => permit,
@@ -126,13 +128,16 @@ impl Pipeline {
             log::debug!(target: "chinwag::routes", request:% = id; "{id}: {}", request.call);
         }
         let state = self.state.clone();
-        self.answer(request, form, move || {
+        let answered = move || {
             if let Some(permit) = permit
                 && source == Source::Server
             {
                 state.admission.answered(permit);
             }
-        })
+        };
+        let Some(position) = request.call.context.after.take() else { return self.answer(request, form, answered) };
+        let pipeline = self.clone();
+        self.streams.in_turn(*position, self.state.clock, request, |request| pipeline.answer(request, form, answered))
     }
 
     fn admit(&self, source: Source, call: &Call) -> Result<Option<Permit>, CallError> {
@@ -372,14 +377,6 @@ impl Pipeline {
             return None;
         }
         Some((self.caller.wiring().offers.find(&call.service)?, self.meter(&routed, call)))
-    }
-
-    /// Runs a typed call that came inside another one, which has been admitted.
-    pub(crate) fn run_admitted(self: Rc<Pipeline>, request: Request, message: Packed) -> Response<Packed> {
-        match check_rights_of_packed(&request.call, &message) {
-            Err(why) => refuse(why),
-            Ok(()) => self.answer(request, message, || ()),
-        }
     }
 
     /// Returns the counts of a call's method. Callbacks and addresses have random names, so each kind counts as one.

@@ -3,8 +3,8 @@
 //! Calls from outside and calls made by calls are counted separately, so that two full nodes that relay calls to each
 //! other do not deadlock. Each client has a share of both (see [`pool`](chinwag_protocol::pool)).
 //!
-//! A batch of one-way messages has a place of a third kind, because calls wait behind it. It is refused only if it would have to wait for
-//! room: any other is answered when the next one of its stream arrives, so a stream holds one place however many it sends at once.
+//! A post of one-way messages has a place of a third kind, because calls wait behind it. It is never refused, and is answered within
+//! milliseconds.
 //!
 //! On loopback each connection is a client with one call under way. The last quarter of the places is kept for calls whose
 //! deadline is no longer than the default, so that many connections with long calls cannot take every place.
@@ -45,7 +45,7 @@ impl Admission {
         Admission {
             outside: Limiter::new(settings.calls_in_flight),
             relayed: Limiter::new(settings.relayed_calls_in_flight),
-            posts: Limiter::new(settings.calls_in_flight),
+            posts: Limiter::new(usize::MAX),
             children: Limiter::new(settings.children),
             answered: Rc::new(Answered::new(settings.calls_in_flight, clock)),
         }
@@ -119,12 +119,6 @@ impl Admission {
         }
     }
 
-    /// Returns whether a batch of one-way messages that has been admitted may wait for room.
-    pub(crate) fn may_post_wait(&self) -> bool {
-        let Fill { held, most } = self.posts.fill();
-        held <= most
-    }
-
     /// The nodes that this one has spawned and that run.
     pub(crate) fn children(&self) -> usize {
         self.children.held()
@@ -176,10 +170,8 @@ mod tests {
         let admission = admission(1, 1);
         let _calls = [0, 1].map(|depth| admission.admit(&from(1, depth)).unwrap());
         let post = Call { service: "comm".into(), method: "post".into(), ..from(1, 0) };
-        let _first = admission.admit(&post).unwrap();
-        assert!(admission.may_post_wait());
-        let _second = admission.admit(&post).unwrap();
-        assert!(!admission.may_post_wait());
+        let posts = [(); 2].map(|()| admission.admit(&post));
+        assert!(posts.iter().all(Result::is_ok) && admission.admit(&from(2, 0)).is_err());
     }
 
     #[test]

@@ -8,6 +8,9 @@ use super::{
 };
 use crate::settings::{Settings, defaults};
 
+/// How much memory the unanswered letters of an unnamed actor may take until further ones wait in the inbox. A guess.
+const MAX_DIRECT_BYTES: usize = 64 << 10;
+
 /// The limiters that all groups and threads of a node share.
 pub(crate) struct Budgets {
     /// The memory of timers.
@@ -59,21 +62,18 @@ impl Budgets {
         self.messages.has_room(origin) && self.message_bytes.has_room(origin)
     }
 
-    /// Whether the inbox takes a further batch of one-way messages for one actor, which may have `shared` bytes of shared streams there.
-    /// Its last quarter is kept for actors that have none there.
-    pub(crate) fn has_room_for_post(&self, origin: Client, shared: usize) -> bool {
+    /// Whether the inbox takes a further batch of one-way messages for one actor, which may have `direct` bytes of letters that have
+    /// skipped it. Its last quarter is kept for actors that have none there.
+    pub(crate) fn has_room_for_post(&self, origin: Client, direct: usize) -> bool {
         let bytes = &self.message_bytes;
-        bytes.has_room(origin) && (bytes.fill().share() < 0.75 || bytes.held_by(origin) + shared == 0)
+        bytes.has_room(origin) && (bytes.fill().share() < 0.75 || bytes.held_by(origin) + direct == 0)
     }
 
-    /// Whether it takes a further batch of a shared stream. That is for actors that keep up, so it may use the last quarter.
-    pub(crate) fn has_room_for_shared_post(&self) -> bool {
-        self.message_bytes.fill().share() < 1.0
-    }
-
-    /// Whether an actor counts as behind as soon as it has any letter of a shared stream.
-    pub(crate) fn is_inbox_half_full(&self) -> bool {
-        self.message_bytes.fill().share() >= 0.5
+    /// Whether further letters may go straight to an unnamed actor that has yet to answer `direct` bytes of such letters. Actors that hang
+    /// must not use up the inbox, so they get less once it is half full.
+    pub(crate) fn may_skip_inbox(&self, direct: usize) -> bool {
+        let share = self.message_bytes.fill().share();
+        direct <= if share < 0.5 { MAX_DIRECT_BYTES } else { 0 } && share < 1.0
     }
 
     /// Counts messages that the inbox has accepted.

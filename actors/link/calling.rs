@@ -161,9 +161,11 @@ impl<N: Network> Links<N> {
         self.0.find(to).map(|link| link.end.borrow().stalled_for(self.0.began.elapsed()))
     }
 
-    /// Returns whether a message in a lane of the link to a peer waits for the socket.
+    /// Returns whether a message in a lane of the link to a peer waits for the link or for its socket.
     pub fn is_congested(&self, to: &NodeAddr, lane: Lane) -> bool {
-        self.0.find(to).is_some_and(|link| link.end.borrow().frames.is_congested(lane))
+        let Some(link) = self.0.find(to) else { return false };
+        let is_in_lane = |item: &UnsentItem| matches!(&item.what, UnsentContent::Message(typed) if typed.lane == lane);
+        link.end.borrow().frames.is_congested(lane) || link.waiting.borrow().iter().any(is_in_lane)
     }
 
     /// Describes each link.

@@ -3,7 +3,7 @@
 //! | method | answers | error |
 //! |---|---|---|
 //! | `send(args, {node, service, method[, gid]}[, {deadline}])` | the answer of the called method; a rumor, which has no deadline, can give it more milliseconds than 5,000 | its error |
-//! | `post(letters)`, `follow(message)` | used between chinwag nodes, see [`posts`](chinwag_protocol::link::posts) | |
+//! | `post(letters)` | used between chinwag nodes, see [`stream`](chinwag_protocol::stream) | |
 //! | `drain` | used between chinwag nodes, see `node/draining.rs` | |
 //! | `relay`, `deliver` | used between chinwag nodes, see [`tree`](chinwag_protocol::tree) | |
 //! | `feed`, `merge`, `compare` | used between chinwag nodes, see [`topics`](chinwag_protocol::topics) and [`values`](chinwag_protocol::values) | |
@@ -14,7 +14,7 @@ use std::{rc::Rc, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use chinwag_protocol::{
-    call::{Call, CallError, ErrorKind},
+    call::{Call, CallError},
     envelope,
     identity::NodeAddr,
     packed::Packed,
@@ -35,8 +35,8 @@ use crate::{
 };
 
 /// The methods that peers can call.
-pub(crate) const METHODS: [&str; 12] =
-    ["compare", "deliver", "down", "drain", "feed", "follow", "keys", "merge", "monitor", "post", "relay", "send"];
+pub(crate) const METHODS: [&str; 11] =
+    ["compare", "deliver", "down", "drain", "feed", "keys", "merge", "monitor", "post", "relay", "send"];
 
 struct CommService {
     peer_calls: Rc<PeerCalls>,
@@ -53,7 +53,7 @@ pub(crate) fn service(
     inbox: Rc<Inbox>,
 ) -> Rc<dyn Invoke> {
     let sharing = Sharing { state: state.clone(), wiring };
-    Rc::new(CommService { peer_calls, sharing, relay: Relay::default(), posts: Rc::new(Posts::new(state, inbox)) })
+    Rc::new(CommService { peer_calls, sharing, relay: Relay::default(), posts: Rc::new(Posts { state, inbox }) })
 }
 
 impl Invoke for CommService {
@@ -83,11 +83,7 @@ impl Invoke for CommService {
         }
         if request.call.method == "post" {
             let blob = blob();
-            let receiving = self.posts.clone().receive(request, blob);
-            return Response::Later(Box::pin(async move { value(receiving.await?) }));
-        }
-        if request.call.method == "follow" {
-            return Response::Now(Err(CallError::new(ErrorKind::Busy, "comm.follow needs a link")));
+            return self.receive_post(request, blob).map(|answer| value(answer?));
         }
         let sent = read_send(&request, self.sharing.state.settings.longest_deadline)
             .map(|(to, call)| self.peer_calls.send(&to, call));
@@ -110,9 +106,6 @@ impl Invoke for CommService {
                 answer
             }));
         }
-        if request.call.method == "follow" {
-            return self.posts.follow(request, message.as_blob()).unwrap_or_else(|why| Response::Now(Err(why)));
-        }
         if request.call.method == "keys" {
             let answering = answer_about_keys(self.sharing.wiring.clone(), message.as_blob().unwrap_or_default());
             return Response::Later(Box::pin(async move { Packed::of_result(&answering.await?) }));
@@ -120,8 +113,13 @@ impl Invoke for CommService {
         if request.call.method != "post" {
             return request.with_value(&message, |request| self.invoke(request));
         }
-        let receiving = self.posts.clone().receive(request, message.as_blob());
-        Response::Later(Box::pin(async move { Packed::of_result(&receiving.await?) }))
+        self.receive_post(request, message.as_blob()).map(|answer| Packed::of_result(&answer?))
+    }
+}
+
+impl CommService {
+    fn receive_post(&self, request: Request, blob: Option<Bytes>) -> Response<String> {
+        self.posts.receive(request.call.context, blob).unwrap_or_else(|why| Response::Now(Err(why)))
     }
 }
 

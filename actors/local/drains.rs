@@ -6,7 +6,11 @@ use bytes::Bytes;
 use chinwag_protocol::{call::Reply, envelope, lifecycle::Acknowledgement, routing::DRAINING, value::Value};
 use futures_util::future::join_all;
 
-use crate::{outbound::keys::follow_hosts, request::value, wiring::node_wiring::NodeWiring};
+use crate::{
+    outbound::keys::follow_hosts,
+    request::value,
+    wiring::{node_wiring::NodeWiring, outboxes::MarkKind},
+};
 
 /// How often the node looks whether its calls on the member have ended. Any thread can have made them, so none is asked to say it.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -28,6 +32,7 @@ pub(super) async fn acknowledge(wiring: Arc<NodeWiring>, request: Bytes) -> Repl
         facts.wait_for(|known| known.members.get(&member).is_none_or(|facts| facts.entries.contains_key(DRAINING)));
     let node = told.await.ok().and_then(|known| Some(known.members.get(&member)?.node.clone()));
     follow_hosts(&wiring);
-    join_all(node.iter().flat_map(|node| wiring.traffic.outboxes.arrivals_at(node))).await;
+    let busy = node.iter().flat_map(|node| wiring.traffic.outboxes.busy_of_node(node));
+    join_all(busy.flat_map(|outbox| outbox.arrivals(MarkKind::AtInstance))).await;
     value(Value::Null)
 }

@@ -89,7 +89,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
 }
 
 fn waiting_lines(state: &NodeState, sources: &LoadSources) -> Vec<WaitingLine> {
-    let of_outboxes = sources.wiring.traffic.outboxes.stuck().into_iter().map(|(actor, time)| {
+    let of_outboxes = sources.wiring.traffic.outboxes.stuck.all(state.now()).into_iter().map(|(actor, time)| {
         WaitingLine::new(format!("the one-way messages for {actor}"), "that actor to take them", time)
     });
     let groups = sources.gossip.groups();

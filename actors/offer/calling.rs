@@ -22,7 +22,7 @@ use super::{
 use crate::{
     delivery::Sent,
     handle::NodeHandle,
-    outbound::typed,
+    outbound::streams,
     runtime::{
         departure::departing,
         errors::{crashed, deadline_exceeded, has_stopped},
@@ -65,7 +65,7 @@ pub(super) enum Calling<M: RemoteMessage> {
 
 /// A packed message on its way.
 pub(super) struct PackedCall {
-    answer: typed::Answering,
+    answer: streams::Answering,
     to: Arc<Destination>,
     /// Reads the result.
     caller: Caller,
@@ -109,15 +109,12 @@ impl Endpoint {
         let call = Call {
             gid: Gid::local(),
             service: self.to.service().clone(),
-            method: self.to.method.clone(),
+            method: self.to.method_on_host().into_owned(),
             arguments: Vec::new(),
             context: caller.context()?,
         };
         let message = message.ok_or_else(|| has_stopped(&self.to))?;
-        let answer = match &self.to.key {
-            Some(key) => key.call(caller.wiring(), call, message, caller.delay_drain())?,
-            None => typed::send(caller.wiring(), &self.to.target, call, message, caller.delay_drain()),
-        };
+        let answer = streams::send(caller.wiring(), &self.to.target, call, message, caller.delay_drain());
         Ok(PackedCall { answer, to: self.to.clone(), caller: caller.on_its_own() })
     }
 }

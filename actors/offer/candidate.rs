@@ -421,7 +421,7 @@ impl Candidate {
             (Some((term, state)), _, _) => (term, Ok(state)),
             (None, Some(term), Some((instance, _))) if self.transfer.moves_state() => {
                 work_off(&self.wiring, instance).await;
-                until_heard(&self.wiring, |_| false).await;
+                until_heard(&self.wiring, chinwag_protocol::keys::KeyName::may_start).await;
                 self.instance = None;
                 (term, self.transfer.take_saved())
             }

@@ -26,7 +26,7 @@ use crate::{
         offered::Offered,
         providers::{is_unnamed, name_in, offer_key},
     },
-    outbound::keys::KeyAddress,
+    outbound::{keys::KeyAddress, succession::Succession},
     runtime::{errors::has_stopped, forwarding::wait_for_earlier},
     wiring::{
         caller::Caller, closing::Closing, node_wiring::NodeWiring, outboxes::Target, peers::PeerTraffic,
@@ -104,7 +104,7 @@ impl Endpoint {
     /// Returns the address of a target. With a group, an actor of its name in that group comes first.
     fn of_target(caller: Option<Caller>, target: Target, method: Text, gid: Option<Gid>) -> Endpoint {
         if let Some(key) = KeyAddress::of_service(&target.key.actor) {
-            let target = Arc::new(Target::of_key(target.node, &key.name.gid, target.key.actor));
+            let target = Arc::new(Target::moving(target.node, &key.name.gid, target.key.actor));
             return Endpoint { caller, to: Destination::new(target, method, None, Some(Arc::new(key))) };
         }
         let early = gid.map(|gid| Arc::new(EarlyName { gid, member: target.node.key(), in_group: OnceLock::new() }));
@@ -140,6 +140,11 @@ impl Endpoint {
         method: Text,
     ) -> Endpoint {
         Endpoint::of_target(Some(caller.clone()), Target::new(member.bare(), name.clone()), method, gid.cloned())
+    }
+
+    /// Returns the address of whichever instance a singleton has.
+    pub(super) fn of_succession(caller: &Caller, succession: &Succession, method: Text) -> Endpoint {
+        Endpoint { caller: Some(caller.clone()), to: Destination::new(succession.target.clone(), method, None, None) }
     }
 
     /// Returns an address that no node calls.
@@ -193,6 +198,10 @@ impl Endpoint {
         let caller = self.caller()?;
         wait_for_earlier();
         caller.refuse_new_work()?;
+        if let Some(key) = &self.to.key {
+            key.attach(caller.wiring(), &self.to.target)?;
+            return Ok((caller, None));
+        }
         let local = self.to.local(caller.wiring())?;
         if local.is_none() && self.to.closing(&caller.wiring().traffic).is_some_and(Closing::is_closed) {
             return Err(has_stopped(&self.to));
@@ -222,6 +231,14 @@ impl Destination {
 
     pub(super) fn service(&self) -> &Text {
         &self.target.key.actor
+    }
+
+    /// Returns the name under which its messages travel.
+    pub(super) fn method_on_host(&self) -> Cow<'_, Text> {
+        match &self.key {
+            Some(key) if !key.may_start => Cow::Owned(key.method_on_host(&self.method)),
+            _ => Cow::Borrowed(&self.method),
+        }
     }
 
     /// Returns what says whether the actor has ended, unless it has a name, under which another one can be offered.

@@ -10,10 +10,10 @@ use std::{
 use chinwag_protocol::{
     call::{CallError, ErrorKind, GroupReply, Remote},
     identity::{Gid, NodeAddr},
-    link::posts::{Letter, MOST_BYTES},
     packed::Packed,
     peer,
     rumor::Urgency,
+    stream::Letter,
     sync::Mutex,
     value::{ConversionError, Text, Value},
 };
@@ -32,16 +32,17 @@ use crate::{
     cluster::{facts::KnownFacts, providers::Provider},
     handle::Group,
     outbound::{
+        attempts::CallTime,
         bundling::{self, check_first_peers},
         choice::Offering,
-        vacancy::InstanceSearch,
+        succession::Succession,
     },
     request::options,
     runtime::{departure::departing, watch},
     wiring::{
         caller::Caller,
         messages::Broadcast,
-        outboxes::{Key, Outbox},
+        outboxes::{Key, Outbox, Queue},
     },
 };
 
@@ -171,17 +172,19 @@ impl ActorInGroup {
         Ok(())
     }
 
-    /// The members for a call. This waits while the node is joining, and for the instance of a singleton.
+    /// The members for a call. This waits while the node is joining.
     pub(super) async fn offering_for(
         &self,
         needs: Needs,
-        search: &mut InstanceSearch<'_>,
+        time: &mut CallTime,
     ) -> Result<Arc<Offering<Endpoint>>, CallError> {
-        self.until_known(needs, || search.begin_waiting()).await?;
-        let offering = self.offering()?;
-        let Some(pause) = search.pause(&offering) else { return Ok(offering) };
-        pause.await?;
+        self.until_known(needs, || time.begin_waiting()).await?;
         self.offering()
+    }
+
+    /// Returns the address of the next instance of a singleton, for the rest of a call.
+    pub(super) fn next_instance(&self, succession: &Succession, time: &CallTime) -> Endpoint {
+        Endpoint::of_succession(&time.rest(&self.caller), succession, self.method.clone())
     }
 
     /// Waits until earlier rumors are in their outbox, and until this node knows the members. If it sent before that, it would take
@@ -395,7 +398,7 @@ impl<M: RemoteMessage> GroupActor<M> {
         }
         let message = departing(|| Packed::write(&message)).map_err(unsendable)?;
         // such a letter is a bundle of its own, and any bundle of shorter ones fits
-        if message.len() > MOST_BYTES {
+        if message.len() > Queue::MAX_BUNDLE_BYTES {
             let letters = vec![self.letter_of(message.clone())];
             peer::Bundle { actor: self.0.name.clone(), letters, options: self.options() }
                 .into_message()

@@ -72,15 +72,20 @@ impl<M: RemoteMessage + Clone> Idempotent<M> {
     pub fn send(&self, message: M) -> impl Future<Output = Result<M::Result, CallError>> + Send + use<M> {
         let OneMember { actor, chooser } = self.0.clone();
         begun(async move {
-            let mut search = chooser.search(&actor.0);
-            loop {
-                let offering = actor.0.offering_for(chooser.needs(), &mut search).await?;
-                let attempts = chooser.attempts(&actor.0, &offering, Retry::Idempotent, &search)?;
-                let result = hedge(&chooser, attempts, message.clone()).await;
-                if !search.goes_on(&offering, result.as_ref().err()) {
-                    return result;
+            let mut time = chooser.begin(&actor.0);
+            let offering = actor.0.offering_for(chooser.needs(), &mut time).await?;
+            let succession = match time.succession_first(&offering) {
+                Some(succession) => succession,
+                None => {
+                    let attempts = chooser.attempts(&actor.0, &offering, Retry::Idempotent, &time)?;
+                    let result = hedge(&chooser, attempts, message.clone()).await;
+                    let Some(succession) = time.succession_after(&offering, result.as_ref().err()) else {
+                        return result;
+                    };
+                    succession
                 }
-            }
+            };
+            actor.0.next_instance(succession, &time).call(&mut Payload::once(message)).await
         })
     }
 }

@@ -35,7 +35,7 @@ use crate::{
         keys::{KeyAddress, locate, start_router},
         monitors::Interest,
     },
-    wiring::{caller::Caller, keys::Hosts, outboxes::Target},
+    wiring::{caller::Caller, keys::Hosts, outboxes::Instance},
 };
 
 /// How often a node is asked whether it still has an actor, if it would not tell: it is no member, or a reference node. A guess.
@@ -190,18 +190,18 @@ fn monitor_key(caller: Caller, key: Arc<KeyAddress>) -> BoxFuture<'static, Actor
 /// Waits until the state that a key has now has ended or is lost.
 async fn follow_state(caller: &Caller, key: &KeyAddress) -> ActorEnd {
     let wiring = caller.wiring();
-    let Ok(Some(mut instance)) = locate(wiring, &key.name, key.may_start).await else {
+    let Ok(Some(mut located)) = locate(wiring, &key.name, key.may_start).await else {
         return ActorEnd { why: Down::Absent, actor: None };
     };
     loop {
-        let Target { node, key: name, .. } = &*instance.target;
+        let Instance { node, key: name, .. } = &located.instance;
         let end = Endpoint::new(Some(caller.clone()), node, name.actor.clone(), Text::default()).until_down().await;
         if end.why == Down::Stopped {
             return end;
         }
         let may_start = false;
         match locate(wiring, &key.name, may_start).await {
-            Ok(Some(next)) if next.birth == instance.birth => instance = next,
+            Ok(Some(next)) if next.birth == located.birth => located = next,
             _ => return end,
         }
     }

@@ -6,7 +6,6 @@ use actix::Recipient;
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     keys::{KeyName, text_of},
-    link::posts::Letter,
     routing::hash_key,
     value::Text,
 };
@@ -18,17 +17,17 @@ use super::{
     bridge::{FarEnd, bridge},
     calling::{Calling, Payload},
     endpoint::Endpoint,
-    group::{ActorInGroup, GroupActor, Needs, pack},
-    one_way::{Pause, hold},
+    group::{ActorInGroup, GroupActor, Needs},
+    one_way::Pause,
     receiver::RemoteMessage,
 };
 use crate::{
     cluster::providers::Provider,
     outbound::{
-        attempts::{Attempts, Retry, Try},
+        attempts::{Attempts, CallTime, Retry, Try},
         choice::{Choice, Offering},
         gauges::Gauges,
-        vacancy::InstanceSearch,
+        succession::Succession,
     },
     runtime::{eager::begun, supervise::Delivery, time_limit::TimeLimit},
     wiring::outboxes::Pacing,
@@ -112,8 +111,8 @@ impl Chooser {
     }
 
     /// Begins the time of one message.
-    pub(super) fn search<'a>(&self, actor: &'a ActorInGroup) -> InstanceSearch<'a> {
-        InstanceSearch::new(&actor.caller, self.time_limit(actor))
+    pub(super) fn begin(&self, actor: &ActorInGroup) -> CallTime {
+        CallTime::new(&actor.caller, self.time_limit(actor))
     }
 
     /// Begins the attempts of one message.
@@ -122,9 +121,9 @@ impl Chooser {
         actor: &'a ActorInGroup,
         offering: &'a Offering<Endpoint>,
         retry: Retry,
-        search: &InstanceSearch<'_>,
+        time: &CallTime,
     ) -> Result<Attempts<'a, Endpoint>, CallError> {
-        Attempts::new(Gauges::of(actor.caller.wiring()), offering, self.choice()?, retry, search)
+        Attempts::new(Gauges::of(actor.caller.wiring()), offering, self.choice()?, retry, time)
     }
 
     /// Sends a one-way message to the member that is chosen for it, or to the next instance of a singleton.
@@ -133,9 +132,8 @@ impl Chooser {
         if let Some(address) = self.key_address(actor, &offering) {
             return address.tell(message, pacing);
         }
-        if let Some(vacancy) = offering.vacancy(actor.caller.wiring()) {
-            let letter = Letter { method: actor.method.clone(), message: pack(&message)? };
-            return hold(&actor.caller, *vacancy, letter, pacing);
+        if let Some(succession) = offering.succession.as_ref().filter(|succession| succession.is_needed()) {
+            return Endpoint::of_succession(&actor.caller, succession, actor.method.clone()).tell(message, pacing);
         }
         let has_others = self.choice == Ok(Choice::Any) && offering.members.len() > 1;
         let pacing = if has_others && pacing == Pacing::UntilRoom { Pacing::UntilStuck } else { pacing };
@@ -219,7 +217,12 @@ impl<M: RemoteMessage> GroupActor<M> {
     ) -> impl Future<Output = Result<Provider, CallError>> + Send + use<M, K> {
         let OneMember { actor, chooser } = self.by_key(key);
         async move {
-            let offering = actor.0.offering_for(chooser.needs(), &mut chooser.search(&actor.0)).await?;
+            let mut time = chooser.begin(&actor.0);
+            let mut offering = actor.0.offering_for(chooser.needs(), &mut time).await?;
+            if let Some(filled) = offering.succession.as_ref().and_then(Succession::until_filled) {
+                actor.0.caller.wiring().wait_until(time.begin_waiting(), filled).await?;
+                offering = actor.0.offering()?;
+            }
             Ok(offering.one(Gauges::of(actor.0.caller.wiring()), chooser.choice()?, &[])?.provider.clone())
         }
     }
@@ -257,26 +260,31 @@ impl<M: RemoteMessage> OneMember<M> {
         let OneMember { actor, chooser } = self.clone();
         let mut payload = Payload::kept(message);
         begun(async move {
-            let mut search = chooser.search(&actor.0);
-            loop {
-                let offering = actor.0.offering_for(chooser.needs(), &mut search).await?;
-                if let Some(address) = chooser.key_address(&actor.0, &offering) {
-                    return Box::pin(address.call(&mut payload)).await;
-                }
-                let mut attempts = chooser.attempts(&actor.0, &offering, Retry::IfRefused, &search)?;
-                let result = loop {
-                    let attempt = match attempts.next() {
-                        Ok(attempt) => attempt,
-                        Err(why) => break Err(why),
-                    };
-                    let result = chooser.call(&attempt, &mut payload).await;
-                    if !attempts.end(attempt, result.as_ref().err()) || payload.is_spent() {
-                        break result;
-                    }
+            let mut time = chooser.begin(&actor.0);
+            let offering = actor.0.offering_for(chooser.needs(), &mut time).await?;
+            let mut moving = chooser.key_address(&actor.0, &offering);
+            if let Some(succession) = time.succession_first(&offering) {
+                moving = Some(actor.0.next_instance(succession, &time));
+            }
+            if let Some(address) = moving {
+                return Box::pin(address.call(&mut payload)).await;
+            }
+            let mut attempts = chooser.attempts(&actor.0, &offering, Retry::IfRefused, &time)?;
+            let result = loop {
+                let attempt = match attempts.next() {
+                    Ok(attempt) => attempt,
+                    Err(why) => break Err(why),
                 };
-                if payload.is_spent() || !search.goes_on(&offering, result.as_ref().err()) {
-                    return result;
+                let result = chooser.call(&attempt, &mut payload).await;
+                if !attempts.end(attempt, result.as_ref().err()) || payload.is_spent() {
+                    break result;
                 }
+            };
+            match time.succession_after(&offering, result.as_ref().err()) {
+                Some(succession) if !payload.is_spent() => {
+                    Box::pin(actor.0.next_instance(succession, &time).call(&mut payload)).await
+                }
+                _ => result,
             }
         })
     }

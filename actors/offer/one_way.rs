@@ -6,7 +6,6 @@ use std::{cell::Cell, future::poll_fn, sync::Arc, task::Poll};
 use chinwag_protocol::call::ErrorKind;
 use chinwag_protocol::{
     call::{CallError, Client},
-    link::posts::Letter,
     packed::Packed,
 };
 use futures_util::FutureExt as _;
@@ -20,16 +19,13 @@ use crate::{
     lifecycle::Phase,
     limits::limiter::Permit,
     outbound::{
-        keys::waiting_lines,
         room::{LOCAL_BYTES, reserve, wait_for_room},
-        typed::post,
-        vacancy::Vacancy,
+        streams::{self, Accepted, waiting_routes},
     },
     request::Origin,
     runtime::{
         departure::departing,
         errors::{crashed, has_stopped},
-        forwarding::wait_for_earlier,
         supervise::Delivery,
     },
     telemetry::reports::MessageKind,
@@ -44,7 +40,7 @@ use crate::{
 const MAX_LOCAL_BACKLOG: usize = 4 << 20;
 
 /// The same for the keys that wait for their instances. A guess: some thousands of them.
-const MAX_WAITING_LINES: usize = 32 << 20;
+const MAX_WAITING_ROUTES: usize = 32 << 20;
 
 /// The largest buffer that a thread keeps for its next message. That message may wait in it, and is charged only for its length.
 const MAX_SPARE_BYTES: usize = 256;
@@ -179,12 +175,9 @@ impl Endpoint {
     /// Puts a packed message into the outbox, where it joins the last one if it can.
     fn post(&self, caller: &Caller, message: Vec<u8>, pacing: Pacing) -> Result<Pause, CallError> {
         let wiring = caller.wiring();
-        let draft = Draft { method: &self.to.method, message, context: caller.one_way_context()?, options: None };
-        let appended = match &self.to.key {
-            Some(key) => key.append(&draft, pacing),
-            None => self.to.target.outbox(&wiring.traffic.outboxes)?.append(&draft, pacing),
-        };
-        if let Some(appended) = appended {
+        let method = self.to.method_on_host();
+        let draft = Draft { method: &method, message, context: caller.one_way_context()?, options: None };
+        if let Some(appended) = self.to.target.outbox(&wiring.traffic.outboxes)?.append(&draft, pacing) {
             if draft.message.capacity() <= MAX_SPARE_BYTES {
                 SPARE.set(draft.message);
             }
@@ -193,18 +186,14 @@ impl Endpoint {
         let bytes = draft.message.len();
         let (letter, context, options) = draft.into_parts();
         let accept = move |to: &Endpoint, permit| {
-            let outgoing = Outgoing { letters: letter.into(), context, options, outcome: None, permit, place: None };
+            let outgoing = Outgoing { letters: letter.into(), context, options, outcome: None, permit };
             let wiring = to.caller()?.wiring();
-            let room = match &to.to.key {
-                Some(key) => key.post(wiring, outgoing, pacing)?,
-                None => post(wiring, &to.to.target, outgoing, pacing)?,
-            };
-            Ok(match (room, &to.to.key) {
-                (Some(room), _) => Pause::Room(room),
-                (None, Some(key)) if key.is_waiting() => {
-                    pause_beyond(wiring, waiting_lines(), MAX_WAITING_LINES, pacing)
+            Ok(match streams::post(wiring, &to.to.target, outgoing, pacing)? {
+                Accepted { room: Some(room), .. } => Pause::Room(room),
+                Accepted { awaits_route: true, .. } => {
+                    pause_beyond(wiring, waiting_routes(), MAX_WAITING_ROUTES, pacing)
                 }
-                (None, _) => Pause::None,
+                Accepted { .. } => Pause::None,
             })
         };
         match reserve(&wiring.budgets, self.destination(), bytes) {
@@ -232,24 +221,6 @@ fn pause_beyond(wiring: &Arc<NodeWiring>, destination: Client, most: usize, paci
         }
         Ok(())
     }))
-}
-
-/// Lets a message wait for the next instance of a singleton.
-pub(super) fn hold(caller: &Caller, vacancy: Vacancy, letter: Letter, pacing: Pacing) -> Result<Pause, CallError> {
-    wait_for_earlier();
-    caller.refuse_new_work()?;
-    let context = caller.one_way_context()?;
-    let bytes = letter.message.bytes().len();
-    let destination = vacancy.destination();
-    let accept = move |permit| {
-        let outgoing = Outgoing { letters: letter.into(), context, options: None, outcome: None, permit, place: None };
-        Ok(vacancy.hold(outgoing, pacing)?.map_or(Pause::None, Pause::Room))
-    };
-    match reserve(&caller.wiring().budgets, destination, bytes) {
-        Ok(permit) => accept(permit),
-        Err(why) if pacing == Pacing::None => Err(why),
-        Err(_) => Ok(with_room(caller.wiring(), destination, bytes, Box::new(accept))),
-    }
 }
 
 /// Returns a pause in which a message gets room, and is then sent.

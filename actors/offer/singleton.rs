@@ -1,6 +1,6 @@
 //! Actors of which a group has one instance.
 //!
-//! `candidate.rs` runs the instance, and `outbound/vacancy.rs` lets messages wait for the next one.
+//! `candidate.rs` runs the instance, and `outbound/succession.rs` lets messages wait for the next one.
 
 use std::{fmt, sync::Arc};
 

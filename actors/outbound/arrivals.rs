@@ -8,12 +8,11 @@ use futures_util::{
     FutureExt as _,
     future::{BoxFuture, join_all},
 };
-use tokio::{sync::oneshot, time::timeout};
+use tokio::time::timeout;
 
 use crate::wiring::{
-    keys::{KeyLine, LineRoute},
     node_wiring::NodeWiring,
-    outboxes::{Item, Key, Outbox},
+    outboxes::{Key, MarkKind, Outbox},
 };
 
 /// How often a wait for all actors of a node looks whether one of them has a backlog.
@@ -27,25 +26,21 @@ pub(crate) fn arrival(wiring: &Arc<NodeWiring>, node: &NodeAddr, reach: &Reach) 
     }
     let outboxes = &wiring.traffic.outboxes;
     match reach {
-        Reach::Actor(service) if KeyName::may_start(service) => {
-            let line = wiring.keys.find_line(service)?;
-            let first = watch_line(wiring, &line)?;
-            Some(until_key_has_all(wiring.clone(), line, first).boxed())
-        }
         Reach::Actor(service) => {
-            let arrivals = outboxes.find(&Key::of_node(node, service.clone()))?.arrivals();
-            if arrivals.is_empty() { None } else { Some(join_all(arrivals).map(drop).boxed()) }
+            // a key listens wherever it runs, and the instance of a singleton only on its own node
+            let kind = if KeyName::may_start(service) { MarkKind::AtDestination } else { MarkKind::AtInstance };
+            let both = [outboxes.find(&Key::of_node(node, service.clone())), outboxes.find_routed(service)];
+            all_of(both.iter().flatten().flat_map(|outbox| outbox.arrivals(kind)).collect())
         }
         Reach::PromptActors => {
-            let mut waits = Vec::new();
-            for outbox in outboxes.busy_of_node(node) {
-                if !outbox.actor.starts_with("comm/") {
-                    waits.extend(until_arrival_or_backlog(wiring, node, outbox));
-                }
-            }
-            if waits.is_empty() { None } else { Some(join_all(waits).map(drop).boxed()) }
+            let busy = outboxes.busy_of_node(node).into_iter();
+            all_of(busy.filter_map(|outbox| until_arrival_or_backlog(wiring, node, outbox)).collect())
         }
     }
+}
+
+fn all_of<F: Future<Output: Send> + Send + 'static>(waits: Vec<F>) -> Option<BoxFuture<'static, ()>> {
+    if waits.is_empty() { None } else { Some(join_all(waits).map(drop).boxed()) }
 }
 
 /// Returns what ends once the messages of an outbox have arrived, or wait for their actor. Returns `None` if that is so now.
@@ -54,8 +49,9 @@ fn until_arrival_or_backlog(
     node: &NodeAddr,
     outbox: Arc<Outbox>,
 ) -> Option<impl Future<Output = ()> + use<>> {
-    let key = Key::of_node(node, outbox.actor.clone());
-    let arrivals = if has_backlog(wiring, &key, &outbox) { Vec::new() } else { outbox.arrivals() };
+    let key =
+        outbox.instance().map_or_else(|| Key::of_node(node, outbox.actor.clone()), |instance| instance.key.clone());
+    let arrivals = if has_backlog(wiring, &key, &outbox) { Vec::new() } else { outbox.arrivals(MarkKind::AtInstance) };
     if arrivals.is_empty() {
         return None;
     }
@@ -69,48 +65,5 @@ fn until_arrival_or_backlog(
 
 fn has_backlog(wiring: &NodeWiring, key: &Key, outbox: &Outbox) -> bool {
     let outboxes = &wiring.traffic.outboxes;
-    let is_stuck = |key: &Key| !outboxes.stuck_for(key).is_zero();
-    outbox.has_calls_beyond_bound() || is_stuck(key) || (outbox.is_of_unnamed && is_stuck(&key.of_its_node()))
-}
-
-/// What a line has under way.
-enum LineWatch {
-    /// The messages wait for an instance.
-    Waiting(oneshot::Receiver<()>),
-    /// They are in the outbox of an instance, which may yet refuse them.
-    Passed(Arc<Outbox>, Vec<oneshot::Receiver<()>>),
-}
-
-fn watch_line(wiring: &NodeWiring, line: &Arc<KeyLine>) -> Option<LineWatch> {
-    let mut state = line.lock();
-    match &state.route {
-        LineRoute::Open(instance) => {
-            let arrivals = instance.outbox.arrivals();
-            if arrivals.is_empty() { None } else { Some(LineWatch::Passed(instance.outbox.clone(), arrivals)) }
-        }
-        LineRoute::Unknown if state.waiting.is_none() => None,
-        LineRoute::Unknown | LineRoute::Left(_) => {
-            let (watcher, passed) = oneshot::channel();
-            state.queue().push(Item::Watcher(watcher));
-            wiring.keys.ensure_task(line);
-            Some(LineWatch::Waiting(passed))
-        }
-    }
-}
-
-/// Follows the messages of a line until one instance has taken them all.
-async fn until_key_has_all(wiring: Arc<NodeWiring>, line: Arc<KeyLine>, mut watch: LineWatch) {
-    loop {
-        match watch {
-            LineWatch::Waiting(passed) => drop(passed.await),
-            LineWatch::Passed(outbox, arrivals) => {
-                join_all(arrivals).await;
-                if matches!(&line.lock().route, LineRoute::Open(instance) if Arc::ptr_eq(&instance.outbox, &outbox)) {
-                    return;
-                }
-            }
-        }
-        let Some(next) = watch_line(&wiring, &line).filter(|_| !wiring.stage.has_ended()) else { return };
-        watch = next;
-    }
+    outbox.has_calls_beyond(outboxes.bounds) || !outboxes.stuck.time_of(key, wiring.time.now()).is_zero()
 }

@@ -7,6 +7,7 @@ use chinwag_protocol::{
     identity::{Gid, Nid},
     keys::{STORE_METHODS, store_offer_of},
     outliers::is_fault_of_message,
+    packed::Packed,
     routing::hash_key,
     value::{Text, Value},
 };
@@ -18,7 +19,8 @@ use super::{
     gauges::Gauges,
     keyed,
     keys::call_plainly,
-    vacancy::InstanceSearch,
+    streams,
+    succession::Succession,
 };
 use crate::{
     cluster::{
@@ -26,8 +28,9 @@ use crate::{
         providers::{Provider, is_per_key, was_keyed},
     },
     request::options::Options,
+    runtime::{time_limit::TimeLimit, work::WorkToken},
     telemetry::reports::is_missing,
-    wiring::caller::Caller,
+    wiring::{caller::Caller, outboxes::is_gone},
 };
 
 /// The most members that get one message. A guess: nodes that are restarted one after another are rarely more than two at a time.
@@ -56,6 +59,58 @@ impl Retry {
             }
             (Retry::Idempotent, _) => !is_fault_of_message(error),
         }
+    }
+}
+
+/// The time of one call on a member that has yet to be chosen.
+pub(crate) struct CallTime {
+    /// It is an instant once the call may have to wait.
+    limit: TimeLimit,
+    has_waited: bool,
+    /// Whether the call began before its node refused new work. Its further attempts are no new work then.
+    is_accepted: bool,
+    /// Makes a drain wait between two attempts, too.
+    _work: Option<WorkToken>,
+}
+
+impl CallTime {
+    pub(crate) fn new(caller: &Caller, limit: TimeLimit) -> CallTime {
+        let _work = caller.delay_drain();
+        CallTime { limit, has_waited: false, is_accepted: !caller.wiring().stage.refuses_sends(), _work }
+    }
+
+    /// Begins a wait, which takes from the time of the call. Returns the call's deadline.
+    pub(crate) fn begin_waiting(&mut self) -> Instant {
+        self.has_waited = true;
+        self.fix_deadline()
+    }
+
+    fn fix_deadline(&mut self) -> Instant {
+        let deadline = self.limit.instant();
+        self.limit = TimeLimit::At(deadline);
+        deadline
+    }
+
+    /// Returns the way to a singleton if the call has to take that before any attempt.
+    pub(crate) fn succession_first<'a, A>(&mut self, offering: &'a Offering<A>) -> Option<&'a Succession> {
+        let succession = offering.succession.as_ref()?;
+        self.fix_deadline();
+        if succession.is_needed() { Some(succession) } else { None }
+    }
+
+    /// Returns that way if the attempts have ended with this error, because the instance was gone before this node knew.
+    pub(crate) fn succession_after<'a, A>(
+        &self,
+        offering: &'a Offering<A>,
+        error: Option<&CallError>,
+    ) -> Option<&'a Succession> {
+        offering.succession.as_ref().filter(|_| self.is_accepted && error.is_some_and(is_gone))
+    }
+
+    /// Returns the caller for the rest of the call.
+    pub(crate) fn rest(&self, caller: &Caller) -> Caller {
+        let caller = caller.with_deadline(caller.wiring().time.clock.until(self.limit.instant()));
+        if self.is_accepted { caller.despite_drain() } else { caller }
     }
 }
 
@@ -93,11 +148,11 @@ impl<'a, A> Attempts<'a, A> {
         offering: &'a Offering<A>,
         choice: Choice,
         retry: Retry,
-        search: &InstanceSearch<'_>,
+        time: &CallTime,
     ) -> Result<Attempts<'a, A>, CallError> {
         offering.check_choice(choice)?;
         let began = Instant::now();
-        let deadline = search.limit.counted_from(began);
+        let deadline = time.limit.counted_from(began);
         Ok(Attempts {
             gauges,
             offering,
@@ -105,8 +160,8 @@ impl<'a, A> Attempts<'a, A> {
             retry,
             began,
             deadline,
-            has_waited: search.has_waited,
-            is_accepted: search.is_accepted,
+            has_waited: time.has_waited,
+            is_accepted: time.is_accepted,
             earlier: Vec::new(),
             last: None,
             failure: None,
@@ -178,19 +233,18 @@ pub(crate) async fn call_one_member(caller: Caller, mut call: Call, unknown: Cal
     let remote = Remote::new(call.service.clone(), call.method.clone()).of(call.gid.clone());
     let wiring = caller.wiring();
     let end = caller.time_limit().instant();
-    let mut search = InstanceSearch::new(&caller, caller.time_limit());
+    let mut time = CallTime::new(&caller, caller.time_limit());
     loop {
-        let mut offering = Offering::find(&caller, remote.clone(), &with, |_| ())?;
-        if let Some(pause) = search.pause(&offering) {
-            pause.await?;
-            offering = Offering::find(&caller, remote.clone(), &with, |_| ())?;
+        let offering = Offering::find(&caller, remote.clone(), &with, |_| ())?;
+        if let Some(succession) = time.succession_first(&offering) {
+            return call_next_instance(&time.rest(&caller), &call, succession).await;
         }
-        if !offering.members.is_empty() || !with.is_empty() || offering.succession.is_some() {
-            let reply = call_among(&caller, &call, &offering, &with, choice, &search).await;
-            if search.goes_on(&offering, reply.as_ref().err()) {
-                continue;
-            }
-            return reply;
+        if !offering.members.is_empty() || !with.is_empty() {
+            let reply = call_among(&caller, &call, &offering, &with, choice, &time).await;
+            return match time.succession_after(&offering, reply.as_ref().err()) {
+                Some(succession) => call_next_instance(&time.rest(&caller), &call, succession).await,
+                None => reply,
+            };
         }
         if !was_keyed(&wiring.cluster.facts.known(), &call.gid, &call.service) {
             return Err(unknown);
@@ -203,13 +257,19 @@ pub(crate) async fn call_one_member(caller: Caller, mut call: Call, unknown: Cal
     }
 }
 
+async fn call_next_instance(caller: &Caller, call: &Call, succession: &Succession) -> Reply {
+    let message = Packed::new(call.arguments.first().unwrap_or(&Value::Null))?;
+    let next = Call::new(Gid::local(), call.service.clone(), call.method.clone(), Vec::new()).within(caller.context()?);
+    streams::send(caller.wiring(), &succession.target, next, message, None).await?.to_reply()
+}
+
 async fn call_among(
     caller: &Caller,
     call: &Call,
     offering: &Offering<()>,
     with: &[(Text, Value)],
     choice: Choice,
-    search: &InstanceSearch<'_>,
+    time: &CallTime,
 ) -> Reply {
     offering.check_method()?;
     let keyed =
@@ -218,7 +278,7 @@ async fn call_among(
     if !keyed.is_empty() {
         return Box::pin(keyed::call(caller, call, with, keyed)).await;
     }
-    let mut attempts = Attempts::new(Gauges::of(caller.wiring()), offering, choice, Retry::IfRefused, search)?;
+    let mut attempts = Attempts::new(Gauges::of(caller.wiring()), offering, choice, Retry::IfRefused, time)?;
     loop {
         let attempt = attempts.next()?;
         let Provider { node, service, .. } = attempt.provider;

@@ -15,9 +15,9 @@ use chinwag_protocol::window::SendWindow;
 use chinwag_protocol::{
     call::{CallContext, CallError, Client, ErrorKind, GroupReply, Performed, Reply},
     identity::{Gid, Sid},
-    link::posts::{Letter, MOST_LETTERS},
     peer::{Bundle, Message},
     rumor::Urgency,
+    stream::{Letter, MAX_LETTERS, Next},
     value::{Text, Value},
     window::MAX_CREDIT,
 };
@@ -27,7 +27,7 @@ use tokio::{
     time::{Instant, timeout, timeout_at},
 };
 
-use super::{posting::RETRY_PAUSE, room::wait_for_room};
+use super::{room::wait_for_room, streams::RETRY_PAUSE};
 use crate::{
     limits::limiter::{Permit, client_of},
     request::Origin,
@@ -37,7 +37,7 @@ use crate::{
         caller::Caller,
         messages::Broadcast,
         node_wiring::NodeWiring,
-        outboxes::{Draft, Item, Key, NODE_QUEUE, Outbox, Outgoing, Pacing, Queue, bytes_of, runs_of},
+        outboxes::{Draft, Item, Key, MarkKind, Outbox, Outgoing, Pacing, Queue, bytes_of, runs_of},
         peers::PeerTraffic,
     },
 };
@@ -111,7 +111,8 @@ pub(crate) async fn spread_alone(caller: &Caller, gid: &Gid, message: impl Fn() 
 
 /// Waits until the bundles for an actor have started, so that a rumor of another kind follows them.
 pub(crate) async fn until_started(traffic: &PeerTraffic, (gid, actor): Actor<'_>) {
-    if let Some(started) = traffic.outboxes.of(&Key::of_group(gid, actor.clone())).with(NODE_QUEUE, Queue::watch) {
+    let outbox = traffic.outboxes.of(&Key::of_group(gid, actor.clone()));
+    if let Some(started) = outbox.with_queue_of_node(|queue| queue.mark(MarkKind::AtDestination)) {
         // nothing is sent, and the channel closes
         let _ = started.await;
     }
@@ -143,16 +144,13 @@ async fn accept(
         return Err(stopping(&"this message"));
     }
     let pacing = if outcome.is_none() { Pacing::UntilRoom } else { Pacing::None };
-    let letter = Item::Letter(Outgoing {
-        letters: letter.into(),
-        context: context_of(caller),
-        options,
-        outcome,
-        permit,
-        place: None,
-    });
+    let letters = Outgoing { letters: letter.into(), context: context_of(caller), options, outcome, permit };
     let outbox = wiring.traffic.outboxes.of(&Key::of_group(gid, actor.clone()));
-    let (room, needs_task) = outbox.with(NODE_QUEUE, |queue| (queue.room(pacing), queue.push(letter)));
+    let (room, needs_task) = outbox.with_queue_of_node(|queue| {
+        let room = queue.room(pacing);
+        queue.push_letters(letters);
+        (room, queue.listed.replace(Next::Letters).is_none())
+    });
     if needs_task {
         let bundling =
             Bundling { wiring: wiring.clone(), gid: gid.clone(), actor: actor.clone(), outbox, is_done: false };
@@ -203,8 +201,11 @@ struct Bundling {
 impl Drop for Bundling {
     /// Refuses what waits if the task is dropped, because the node ends.
     fn drop(&mut self) {
-        for item in if self.is_done { Default::default() } else { self.with(Queue::end_pump) } {
-            if let Item::Letter(Outgoing { outcome: Some(outcome), .. }) = item {
+        if self.is_done {
+            return;
+        }
+        for item in self.with(std::mem::take).frames.extract(|_| true) {
+            if let Item::Letters(Outgoing { outcome: Some(outcome), .. }) = item {
                 drop(outcome.send(Err(stopping(&"this message"))));
             }
         }
@@ -213,7 +214,7 @@ impl Drop for Bundling {
 
 impl Bundling {
     fn with<T>(&self, work: impl FnOnce(&mut Queue) -> T) -> T {
-        self.outbox.with(NODE_QUEUE, work)
+        self.outbox.with_queue_of_node(work)
     }
 
     async fn run(mut self) {
@@ -222,10 +223,13 @@ impl Bundling {
         loop {
             let batch;
             (batch, self.is_done) = self.with(|queue| {
-                queue.pass_watchers();
-                let batch = queue.take_letters(Outgoing::is_like);
-                let is_idle = batch.is_empty() && under_way.is_empty() && queue.items.is_empty();
-                (batch, is_idle && queue.end_pump().is_empty())
+                queue.frames.pass_marks(|_| false);
+                let batch = take_bundle(queue);
+                let is_idle = batch.is_empty() && under_way.is_empty() && queue.frames.front().is_none();
+                if is_idle {
+                    *queue = Queue::default();
+                }
+                (batch, is_idle)
             });
             if self.is_done {
                 return;
@@ -274,12 +278,13 @@ impl Bundling {
 
     /// Waits until a whole bundle waits, or a message has waited until `due`, which this sets.
     async fn until_filled(&self, due: &mut Option<Instant>) {
-        if let Some(letter) = self.with(|queue| queue.items.is_empty().then(|| queue.arrival_of(1))) {
+        let is_empty = |queue: &Queue| queue.frames.front().is_none() && !queue.frames.has_marks();
+        if let Some(letter) = self.with(|queue| is_empty(queue).then(|| queue.arrival_of(1))) {
             // nothing is sent, and the channel closes
             let _ = letter.await;
         }
         let due = *due.get_or_insert_with(|| self.wiring.time.clock.after(FILL_TIME));
-        drop(timeout_at(due, self.with(|queue| queue.arrival_of(MOST_LETTERS))).await);
+        drop(timeout_at(due, self.with(|queue| queue.arrival_of(MAX_LETTERS))).await);
     }
 
     /// Tells the senders of a bundle its outcome. Returns its bytes and, if several have waited, what ends once as many are back.
@@ -300,6 +305,29 @@ impl Bundling {
         }
         (bytes, returning)
     }
+}
+
+/// Takes the letters at the front of a queue that make one bundle, without those whose senders have given up.
+fn take_bundle(queue: &mut Queue) -> Vec<Outgoing> {
+    let mut bundle = Vec::<Outgoing>::new();
+    let mut count = 0;
+    let mut bytes = 0;
+    while let Some(next) = queue.frames.first_letters() {
+        count += next.letters.count();
+        bytes += next.letters.bytes();
+        if let Some(first) = bundle.first()
+            && (count > MAX_LETTERS || bytes > Queue::MAX_BUNDLE_BYTES || !first.is_like(next))
+        {
+            break;
+        }
+        if let Some(Item::Letters(next)) = queue.frames.pop()
+            && !next.outcome.as_ref().is_some_and(oneshot::Sender::is_closed)
+        {
+            bundle.push(next);
+        }
+        queue.release_senders();
+    }
+    bundle
 }
 
 /// Checks that the first peers of a rumor have not all refused it. This node counts only if it has none.

@@ -19,18 +19,15 @@ use serde::Serialize;
 use super::{
     balancer::{Balancer, SendMode},
     gauges::{EligibleMember, Gauges},
+    succession::Succession,
 };
 use crate::{
     cluster::{
         calls::{CallsOn, UnderWay},
-        providers::{Provider, check_for_many, has_candidate, is_per_key, name_in, providers},
+        providers::{Provider, check_for_many, has_candidate, is_per_key, providers},
     },
     runtime::{errors::unknown_method, supervise::not_running},
-    wiring::{
-        caller::Caller,
-        outboxes::{Key, Outbox},
-        peers::ClusterView,
-    },
+    wiring::{caller::Caller, peers::ClusterView},
 };
 
 /// How one of several members is chosen.
@@ -57,13 +54,6 @@ pub(crate) struct Offering<A> {
     balancer: Balancer,
     /// Set if the actor is a singleton that a member can take over.
     pub succession: Option<Succession>,
-}
-
-/// Where the messages for a singleton wait.
-pub(crate) struct Succession {
-    /// Whether no instance takes them. One on a node that drains only takes those of that node.
-    pub is_vacant: bool,
-    pub waiting: Arc<Outbox>,
 }
 
 /// A member that offers an actor.
@@ -116,10 +106,10 @@ impl<A> Offering<A> {
                 .map(|(sid, _)| sid.clone())
                 .collect(),
         };
-        let succession = (with.is_empty() && has_candidate(&known, &group, &gid, &name)).then(|| Succession {
-            is_vacant: members.iter().all(|member| member.provider.draining && member.provider.key != wiring.nid),
-            waiting: wiring.traffic.outboxes.of(&Key::of_group(&gid, name_in(&gid, &name) + "@")),
-        });
+        let mut succession = None;
+        if with.is_empty() && has_candidate(&known, &group, &gid, &name) {
+            succession = Some(Succession::new(wiring, &gid, &name, members.iter().map(|member| &member.provider))?);
+        }
         Ok(Offering {
             succession,
             is_per_key: members.is_empty() && is_per_key(&known, &gid, &name),
@@ -132,10 +122,6 @@ impl<A> Offering<A> {
             method,
             is_filtered: !with.is_empty(),
         })
-    }
-
-    pub(super) fn remote(&self) -> Remote {
-        Remote::new(self.name.clone(), self.method.clone()).of(self.gid.clone())
     }
 
     /// Checks that a member offers the actor, and one of them the method.
@@ -214,8 +200,8 @@ impl<A> Offering<A> {
         let fits = |member: &&Offerer<A>| {
             (member.has_method || choice != Choice::Any) && !tried.contains(&member.provider.key)
         };
-        let may_be_held_up =
-            choice == Choice::Any && (gauges.traffic.outboxes.has_stuck() || gauges.traffic.paths.stalled().is_some());
+        let may_be_held_up = choice == Choice::Any
+            && (!gauges.traffic.outboxes.stuck.is_empty() || gauges.traffic.paths.stalled().is_some());
         if !may_be_held_up && self.members.iter().all(|member| fits(&member)) {
             return self.choose_among(gauges, choice, mode, &self.members);
         }

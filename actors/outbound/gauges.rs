@@ -55,7 +55,8 @@ impl Gauges<'_> {
 
     /// Returns whether the path to a member has stalled, and else for how long the one-way messages to its actor have been stuck.
     pub(super) fn holdup(&self, member: &Provider) -> (bool, Duration) {
-        let stuck = self.traffic.outboxes.stuck_for(&Key::of_node(&member.node, member.service.clone()));
-        (self.traffic.paths.is_avoided(self.time.now(), member.key), stuck)
+        let now = self.time.now();
+        let stuck = self.traffic.outboxes.stuck.time_of(&Key::of_node(&member.node, member.service.clone()), now);
+        (self.traffic.paths.is_avoided(now, member.key), stuck)
     }
 }

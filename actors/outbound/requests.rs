@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use crate::{
     outbound::{
         detours::{Detour, race},
-        typed,
+        streams,
     },
     wiring::{node_wiring::NodeWiring, outboxes::Target},
 };
@@ -88,7 +88,7 @@ impl MemberRequest {
         let node = wiring.clone();
         let member = self.member;
         let sent = wiring.time.now();
-        typed::send(wiring, &self.target, call, self.sealed.clone(), None).map(move |reply| {
+        streams::send(wiring, &self.target, call, self.sealed.clone(), None).map(move |reply| {
             node.traffic.paths.note(node.time.now(), member, sent, Outcome::of(&reply));
             read_result::<String>(reply)
         })

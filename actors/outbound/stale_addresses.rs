@@ -9,7 +9,6 @@ use chinwag_protocol::{
     call::{Call, ErrorKind},
     identity::{Gid, NodeAddr},
     routing::DRAINING,
-    value::Text,
 };
 use futures_util::{StreamExt as _, stream};
 
@@ -33,7 +32,7 @@ pub(crate) enum Hint {
 pub(crate) fn review(wiring: &Arc<NodeWiring>, node: &NodeAddr, hint: Hint) {
     let mut open = wiring.traffic.outboxes.of_node(node);
     // beside an address, only the table and this list hold an outbox
-    open.retain(|(actor, outbox)| is_unnamed(actor) && !outbox.closing.is_closed() && Arc::strong_count(outbox) > 2);
+    open.retain(|outbox| is_unnamed(&outbox.actor) && !outbox.closing.is_closed() && Arc::strong_count(outbox) > 2);
     if open.is_empty() {
         return;
     }
@@ -43,9 +42,9 @@ pub(crate) fn review(wiring: &Arc<NodeWiring>, node: &NodeAddr, hint: Hint) {
     spawn(ask(Caller::new(wiring.clone()), node.bare(), open, hint));
 }
 
-async fn ask(caller: Caller, node: NodeAddr, open: Vec<(Text, Arc<Outbox>)>, hint: Hint) {
-    let questions = stream::iter(&open).map(async |(actor, outbox)| {
-        let call = Call::new(Gid::local(), "routes", "get", vec![actor.as_str().into()]);
+async fn ask(caller: Caller, node: NodeAddr, open: Vec<Arc<Outbox>>, hint: Hint) {
+    let questions = stream::iter(&open).map(async |outbox| {
+        let call = Call::new(Gid::local(), "routes", "get", vec![outbox.actor.as_str().into()]);
         let mut answer = caller.call_on(&node, call.clone()).await;
         // the connection has ended with the process
         if answer.as_ref().is_err_and(|why| why.kind == ErrorKind::Interrupted) {
@@ -66,8 +65,8 @@ async fn ask(caller: Caller, node: NodeAddr, open: Vec<(Text, Arc<Outbox>)>, hin
     }
 }
 
-fn close_all(open: &[(Text, Arc<Outbox>)]) {
-    for (_, outbox) in open {
+fn close_all(open: &[Arc<Outbox>]) {
+    for outbox in open {
         outbox.closing.close();
     }
 }

@@ -10,7 +10,7 @@
 
 use std::{
     cell::RefCell,
-    rc::{self, Rc},
+    rc::Rc,
     sync::{Arc, Weak},
     thread::{self, ThreadId},
 };
@@ -20,11 +20,13 @@ use tokio::runtime::{Handle, Id};
 
 use super::peer_calls::{Comm, PeerCalls};
 use crate::{
-    platform::transport::{MakeTransport, Transport},
+    platform::transport::MakeTransport,
+    runtime::thread_bound::ThreadBound,
     wiring::{
         caller::Caller,
         messages::SendCall,
         node_wiring::{NodeWiring, ThreadComms},
+        outboxes::SendingThread,
     },
 };
 
@@ -38,8 +40,8 @@ pub(crate) struct CommHere {
 struct ThreadComm {
     node: Weak<NodeWiring>,
     comm: Recipient<SendCall>,
-    /// The runtime that runs the actor, and the actor's transport, once it runs. The thread may have left that runtime since.
-    running: Option<(Id, rc::Weak<dyn Transport>)>,
+    /// The runtime that runs the actor, and the thread with the actor's transport, once it runs. The thread may have left that runtime since.
+    running: Option<(Id, Arc<SendingThread>)>,
     /// How many returns of members the transport has been told of.
     returns: usize,
 }
@@ -53,14 +55,14 @@ impl ThreadComms for CommHere {
         self.find(wiring, |here, _| here.comm.clone())
     }
 
-    fn transport(&self, wiring: &Arc<NodeWiring>) -> Option<Rc<dyn Transport>> {
-        self.find(wiring, |_, transport| transport)
+    fn thread(&self, wiring: &Arc<NodeWiring>) -> Option<Arc<SendingThread>> {
+        self.find(wiring, |_, thread| thread)
     }
 }
 
 impl CommHere {
     /// Looks at the actor of `comm` on this thread and at its transport, if they can be used now. Starts the actor if there is none.
-    fn find<T>(&self, wiring: &Arc<NodeWiring>, look: impl FnOnce(&ThreadComm, Rc<dyn Transport>) -> T) -> Option<T> {
+    fn find<T>(&self, wiring: &Arc<NodeWiring>, look: impl FnOnce(&ThreadComm, Arc<SendingThread>) -> T) -> Option<T> {
         if thread::current().id() == self.node {
             return None;
         }
@@ -69,12 +71,12 @@ impl CommHere {
             let is_of_node =
                 |here: &ThreadComm| Weak::as_ptr(&here.node) == Arc::as_ptr(wiring) && here.comm.connected();
             if let Some(found) = here.iter_mut().find(|here| is_of_node(here)) {
-                let (_, transport) = found.running.as_ref().filter(|(of, _)| *of == runtime)?;
-                let transport = transport.upgrade()?;
+                let (_, thread) = found.running.clone().filter(|(of, _)| *of == runtime)?;
+                let transport = thread.transport.get()?;
                 for (left, member) in wiring.cluster.standing.returns_after(&mut found.returns) {
                     transport.renew_link(&member, wiring.time.now().saturating_sub(left));
                 }
-                return Some(look(found, transport));
+                return Some(look(found, thread));
             }
             here.retain(|here| {
                 here.comm.connected() && here.node.upgrade().is_some_and(|node| !node.stage.has_ended())
@@ -87,16 +89,18 @@ impl CommHere {
     fn start(&self, wiring: &Arc<NodeWiring>) -> Option<ThreadComm> {
         let node = wiring.clone();
         let transports = self.transports.clone();
-        let comm = Comm::start_in_arbiter(&Arbiter::try_current()?, move |context| {
+        let arbiter = Arbiter::try_current()?;
+        let comm = Comm::start_in_arbiter(&arbiter.clone(), move |context| {
             context.set_mailbox_capacity(0);
             let transport = transports();
             let runtime = Handle::try_current().ok();
+            let thread = Arc::new(SendingThread { arbiter, transport: ThreadBound::new(transport.clone()) });
             transport.count_bytes(node.traffic.zone_meter.counter());
             HERE.with_borrow_mut(|here| {
                 let is_new =
                     |here: &&mut ThreadComm| Weak::as_ptr(&here.node) == Arc::as_ptr(&node) && here.running.is_none();
                 for here in here.iter_mut().filter(is_new) {
-                    here.running = runtime.as_ref().map(|runtime| (runtime.id(), Rc::downgrade(&transport)));
+                    here.running = runtime.as_ref().map(|runtime| (runtime.id(), thread.clone()));
                 }
             });
             Comm::new(Rc::new(PeerCalls::new(transport, Caller::new(node))))

@@ -24,10 +24,7 @@ use chinwag_protocol::{
 use futures_util::FutureExt as _;
 use tokio::sync::oneshot;
 
-use crate::{
-    limits::limiter::Permit,
-    runtime::{task::spawn, work::WorkToken},
-};
+use crate::runtime::{task::spawn, work::WorkToken};
 
 /// What a [`Transport`] answers later, on the thread of its node.
 pub type TransportFuture<T> = Pin<Box<dyn Future<Output = T>>>;
@@ -86,7 +83,7 @@ pub trait Transport {
         None
     }
 
-    /// Returns whether a message in a lane of the link to a peer waits for the socket, so that a further one would gain nothing by leaving.
+    /// Returns whether a message in a lane of the link to a peer has yet to leave, so that one in another lane could overtake it.
     #[doc(hidden)]
     fn is_congested(&self, _to: &NodeAddr, _lane: Lane) -> bool {
         false
@@ -236,43 +233,19 @@ pub trait AnswerObserver: std::fmt::Debug + Send + Sync {
     fn see(self: Box<Self>, answer: &Result<Bytes, CallError>);
 }
 
-/// What has taken memory for a call, and may be able to free it afterwards.
-pub(crate) trait Tidy: Send + Sync {
-    fn tidy(&self);
-}
-
-/// Lets it do so when the call has ended.
-pub(crate) struct Tidying(pub Arc<dyn Tidy>);
-
-impl Drop for Tidying {
-    fn drop(&mut self) {
-        self.0.tidy();
-    }
-}
-
-impl std::fmt::Debug for Tidying {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Tidying")
-    }
-}
-
 /// Takes the answer to a call whose arguments and answer are bytes.
 #[derive(Debug)]
 pub struct Replier {
     sender: oneshot::Sender<Result<Bytes, CallError>>,
     observer: Option<Box<dyn AnswerObserver>>,
-    /// The place of the call among those under way.
-    pub(crate) permit: Option<Permit>,
-    /// Dropped after that place.
-    pub(crate) tidying: Option<Tidying>,
     /// Makes a drain wait for the answer.
     pub(crate) work: Option<WorkToken>,
-    pub(crate) second_chance: Option<Box<dyn SecondChance>>,
+    pub(crate) tracker: Option<Box<dyn CallTracker>>,
 }
 
-/// Gets a call that has failed, and either makes it again or passes the error on.
-pub(crate) trait SecondChance: std::fmt::Debug + Send + Sync {
-    fn take(self: Box<Self>, replier: Replier, why: CallError);
+/// Gets the answer to a call before its caller does, and either passes it on or makes the call again.
+pub(crate) trait CallTracker: std::fmt::Debug + Send + Sync {
+    fn end(self: Box<Self>, replier: Replier, answer: Result<Bytes, CallError>);
 }
 
 impl Replier {
@@ -283,10 +256,7 @@ impl Replier {
 
     pub(crate) fn with_answer() -> (Replier, Awaited) {
         let (sender, answer) = oneshot::channel();
-        (
-            Replier { sender, observer: None, permit: None, tidying: None, work: None, second_chance: None },
-            Awaited(answer),
-        )
+        (Replier { sender, observer: None, work: None, tracker: None }, Awaited(answer))
     }
 
     /// Shows the answer to an observer, too.
@@ -297,26 +267,19 @@ impl Replier {
 
     /// Passes the answer on.
     pub fn reply(mut self, answer: Result<Bytes, CallError>) {
-        self.permit = None;
-        self.tidying = None;
         if let Some(observer) = self.observer.take() {
             observer.see(&answer);
         }
-        match (self.second_chance.take(), answer) {
-            (Some(second_chance), Err(why)) => second_chance.take(self, why),
+        match self.tracker.take() {
+            Some(tracker) => tracker.end(self, answer),
             // an error means that the caller no longer waits
-            (_, answer) => drop(self.sender.send(answer)),
+            None => drop(self.sender.send(answer)),
         }
     }
 
     /// Returns whether the caller no longer waits.
     pub fn is_gone(&self) -> bool {
         self.sender.is_closed()
-    }
-
-    /// Ends once that is so.
-    pub(crate) fn poll_gone(&mut self, task: &mut Context<'_>) -> Poll<()> {
-        self.sender.poll_closed(task)
     }
 }
 

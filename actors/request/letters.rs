@@ -8,7 +8,7 @@ use std::{
 
 use chinwag_protocol::{
     call::{Call, Reply},
-    link::posts::{Causes, Letter},
+    stream::{Causes, Letter},
 };
 use futures_util::future::LocalBoxFuture;
 

@@ -3,6 +3,7 @@
 pub(crate) mod addresses;
 pub(crate) mod caller;
 pub(crate) mod closing;
+mod followup;
 pub(crate) mod group_changes;
 pub(crate) mod keys;
 pub(crate) mod messages;

@@ -28,6 +28,7 @@ use super::{
     keys::Keys,
     messages::{Dispatch, Keep, Posted, SendCall},
     node_time::NodeTime,
+    outboxes::{Outbox, Peer, SendingThread, StreamList},
     peers::{ClusterView, PeerTraffic},
     stage::Stage,
 };
@@ -87,7 +88,7 @@ impl NodeWiring {
 
     /// Returns whether a call is for an actor or a callback of this very node.
     fn is_addressed(&self, call: &Call) -> bool {
-        let carries_letters = call.service == "comm" && matches!(&*call.method, "follow" | "post");
+        let carries_letters = call.service == "comm" && call.method == "post";
         let is_callback = call.method == "call" && Uuid::try_parse(&call.service).is_ok();
         call.gid.is_local() && (carries_letters || is_callback || self.offers.find(&call.service).is_some())
     }
@@ -215,6 +216,7 @@ pub(crate) struct Shortcuts {
     pub comm_here: Option<Box<dyn ThreadComms>>,
     /// The transport, for the node's own thread.
     pub transport: ThreadBound<dyn Transport>,
+    pub sending: Box<dyn SendingTasks>,
     /// Set while the actor of gossip runs.
     pub gossip_here: Mutex<Option<ThreadBound<dyn AnswersPeers>>>,
     pub load: OnceLock<ThreadBound<dyn ReportsLoad>>,
@@ -253,8 +255,20 @@ pub(crate) trait ThreadComms: Send + Sync {
     /// Returns the thread's actor of `comm`.
     fn comm(&self, wiring: &Arc<NodeWiring>) -> Option<Recipient<SendCall>>;
 
-    /// Returns the transport of this thread, under the same conditions.
-    fn transport(&self, wiring: &Arc<NodeWiring>) -> Option<Rc<dyn Transport>>;
+    /// Returns this thread with its transport, under the same conditions.
+    fn thread(&self, wiring: &Arc<NodeWiring>) -> Option<Arc<SendingThread>>;
+}
+
+/// Starts the tasks that empty the outboxes.
+pub(crate) trait SendingTasks: Send + Sync {
+    /// Starts the task that serves the listed queues of a stream.
+    fn start_stream(&self, wiring: &Arc<NodeWiring>, list: Arc<StreamList>);
+
+    /// Starts the task that opens the route of an outbox.
+    fn start_route(&self, wiring: &Arc<NodeWiring>, outbox: &Arc<Outbox>);
+
+    /// Starts a task that ends the calls of an outbox when their time is over. It first looks at the time `due`.
+    fn start_expiry(&self, wiring: &Arc<NodeWiring>, outbox: &Arc<Outbox>, peer: Option<Peer<'_>>, due: Instant);
 }
 
 /// The queue of the task that sends one-way messages. Most nodes never need that task.

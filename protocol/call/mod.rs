@@ -147,6 +147,20 @@ pub struct CallContext {
     pub identity: Option<Client>,
     /// What the caller may do. It is sent if it is not everything.
     pub rights: Rights,
+    /// Set for a typed message that follows one-way messages of its sender, until its receiver has put it in its place.
+    #[doc(hidden)]
+    pub after: Option<Box<Position>>,
+}
+
+/// The place of a post or a call in a [stream](crate::stream).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Position {
+    /// The stream.
+    pub stream: u32,
+    /// How many posts come before it.
+    pub number: u64,
+    /// The sender knows of all refusals in the posts before this number.
+    pub confirmed: u64,
 }
 
 impl Default for CallContext {
@@ -168,6 +182,7 @@ impl CallContext {
             peer: None,
             identity: None,
             rights: Rights::ALL,
+            after: None,
         }
     }
 

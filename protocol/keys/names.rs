@@ -56,6 +56,12 @@ impl KeyName {
         format!("{prefix}{}/{}/{}", self.gid, self.name, self.key).into()
     }
 
+    /// Returns the service whose messages may start the key. The key's outbox has this name.
+    pub fn address(&self) -> Text {
+        let may_start = true;
+        self.service(may_start)
+    }
+
     /// Returns whether a service is that of a key, and its messages may start it.
     pub fn may_start(service: &str) -> bool {
         service.starts_with(STARTING)

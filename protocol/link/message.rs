@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::frames::{Frames, Lane, Malformed, Received};
 use crate::{
-    call::{Call, CallContext, CallError, ErrorKind, Rights, TraceState},
+    call::{Call, CallContext, CallError, ErrorKind, Position, Rights, TraceState},
     identity::Gid,
     value::Value,
     wire::{self, Limits},
@@ -29,6 +29,7 @@ pub(super) enum MessageHead<'a> {
         #[serde(borrow)]
         trace_state: Option<&'a str>,
         is_packed: bool,
+        after: Option<Position>,
     },
     Cancel {
         id: u32,
@@ -95,6 +96,7 @@ impl Parcel {
             trace: trace.as_deref(),
             trace_state: context.trace_state.as_ref().map(|state| state.as_str()),
             is_packed: self.is_packed,
+            after: context.after.as_deref().copied(),
         };
         frames.push(lane, id, &head, self.body);
     }
@@ -148,6 +150,7 @@ pub fn read_request(Received { bytes, is_too_long }: &Received, longest: Duratio
                 trace,
                 trace_state,
                 is_packed,
+                after,
             },
             body,
         ) => {
@@ -161,6 +164,7 @@ pub fn read_request(Received { bytes, is_too_long }: &Received, longest: Duratio
                 let mut context =
                     CallContext::stated(Duration::from_millis(time_left).min(longest), depth.into(), request, trace)?;
                 context.rights = Rights::from_bits(rights);
+                context.after = after.filter(|_| is_packed).map(Box::new);
                 context.trace_state = match trace_state {
                     Some(state) if context.trace.is_some() => TraceState::of_headers([state]),
                     _ => None,

@@ -12,7 +12,7 @@
 //!
 //! The arguments are one [packed](crate::packed) message, or the body that the same call would have over HTTP. So is the answer.
 //! The pushes of rounds are notices. The other requests of gossip and membership are calls like any other, but their
-//! [receipts](crate::packed::Packed::RECEIPT) of leaves wait a moment, so that many share a batch. One-way messages are calls that carry [`posts`].
+//! [receipts](crate::packed::Packed::RECEIPT) of leaves wait a moment, so that many share a batch. One-way messages are calls that carry the posts of a [stream](crate::stream).
 //!
 //! A slow link is not a silent one. The time of a *transfer*, which is a request of gossip, membership, topics, values or one-way messages,
 //! counts from the last *progress* of its link: an answer, a part of one, or the report that a long message is arriving. So a transfer
@@ -28,8 +28,6 @@
 mod caller;
 mod frames;
 mod message;
-pub mod posts;
-pub mod shared;
 #[cfg(test)]
 mod tests;
 

@@ -3,14 +3,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::{
-    posts::{Causes, Letter, Post, Streams},
-    *,
-};
+use super::*;
 use crate::{
     call::{Call, CallContext, ErrorKind, MAX_DEPTH, Rights},
     identity::Gid,
-    packed::Packed,
 };
 
 const MINUTE: Duration = Duration::from_mins(1);
@@ -150,63 +146,4 @@ fn a_stale_link_has_longer_for_its_ping_on_a_busy_machine_and_with_a_slow_peer()
         (0..).step_by(50).find(|after| caller.health(MINUTE + ms(*after), Duration::MAX) == Health::Over).unwrap()
     };
     assert_eq!([lasts(1, 2), lasts(1, 102), lasts(1_500, 2), lasts(1, 60_000)], [250, 1_850, 4_000, 10_250]);
-}
-
-#[test]
-fn a_post_that_arrives_again_is_taken_once_and_only_by_the_process_that_opened_its_stream() {
-    let mut streams = Streams::default();
-    let letter = |number: u8| Letter { method: "take".into(), message: Packed::new(&number).unwrap() };
-    let post =
-        Post { stream: Some(streams.open(|| 7)), letters: vec![letter(0), letter(1)], ..Post::opening("a".into()) };
-    let arrived = || Post::read(&Packed::blob_of_value(&post.pack(&[]).to_value().unwrap()).unwrap()).unwrap();
-    let (mut first, mut again) = (arrived(), arrived());
-    assert!(streams.take(&mut first) && streams.take(&mut again));
-    assert_eq!((first, again.letters), (post.clone(), Vec::new()));
-    assert!(!Streams::default().take(&mut arrived()));
-}
-
-#[test]
-fn new_streams_displace_idle_ones_and_none_whose_letters_wait() {
-    let (mut streams, mut ids) = (Streams::default(), 0..);
-    let [waiting, idle] = [(); 2].map(|()| streams.open(|| ids.next().unwrap()));
-    streams.window(waiting).unwrap().take(1);
-    (0..270_000).for_each(|_| _ = streams.open(|| ids.next().unwrap()));
-    assert!(streams.window(waiting).is_some() && streams.window(idle).is_none());
-}
-
-#[test]
-fn each_letter_of_a_post_keeps_its_cause() {
-    use crate::call::{CallContext, MAX_DEPTH};
-
-    let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
-    let context = |depth, request, trace| CallContext::stated(Duration::ZERO, depth, request, trace).unwrap();
-    let plain = context(0, None, None);
-    let traced = context(3, Some("a"), Some(trace));
-    let mut contexts = [plain.clone(), traced.clone(), traced, context(1, Some("b"), None), plain.clone()];
-    let letters = vec![Letter { method: "take".into(), message: Packed::NOTHING }; contexts.len()];
-    let mut post = Post { stream: Some(7), first: 0, actor: "a".into(), letters, causes: Causes::of(&contexts) };
-    let read = Post::read(&post.pack(&[]).as_blob().unwrap()).unwrap();
-    assert_eq!(read, post);
-    for (index, sent) in contexts.iter().enumerate() {
-        let mut arrived = plain.clone();
-        read.causes.of_letter(index).into_iter().for_each(|cause| cause.apply(&mut arrived));
-        assert_eq!(&arrived, sent);
-    }
-    contexts[0].depth = MAX_DEPTH + 1;
-    post.causes = Causes::of(&contexts);
-    assert!(Post::read(&post.pack(&[]).as_blob().unwrap()).is_err());
-}
-
-#[test]
-fn a_run_is_written_as_its_letters_are() {
-    use super::posts::{Letter, LetterRun, Post};
-    let letter = |length: usize| Letter { method: "take".into(), message: Bytes::from(vec![7; length]).into() };
-    let letters = [3, 0, 200, 1].map(letter);
-    let mut run = LetterRun::from(letters[0].clone());
-    letters[1..].iter().for_each(|letter| run.append(letter.message.bytes()));
-    let post = |letters: &[Letter]| Post { stream: Some(1), letters: letters.to_vec(), ..Post::opening("sink".into()) };
-    for first in 0..letters.len() {
-        assert_eq!(post(&[]).pack(&[&run]), post(&letters[first..]).pack(&[]));
-        assert_eq!((run.count(), run.advance()), (letters.len() - first, first + 1 < letters.len()));
-    }
 }

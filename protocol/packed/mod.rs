@@ -155,10 +155,18 @@ impl Packed {
 
     /// Packs the bytes that `write` appends, which have a format of their own. As a value, they are Base64.
     pub fn blob(write: impl FnOnce(Vec<u8>) -> Vec<u8>) -> Packed {
+        Packed::end_blob(write(Packed::begin_blob()))
+    }
+
+    /// Returns the head of a blob, to which its bytes are appended.
+    pub(crate) fn begin_blob() -> Vec<u8> {
         // a guess: most fit, so that they are not copied while they grow
         let mut head = Vec::with_capacity(384);
         head.extend(BLOB.into_iter().chain([0; 4]));
-        let mut bytes = write(head);
+        head
+    }
+
+    pub(crate) fn end_blob(mut bytes: Vec<u8>) -> Packed {
         let length = u32::try_from(bytes.len() - 6).unwrap_or(u32::MAX);
         bytes[2..6].copy_from_slice(&length.to_be_bytes());
         Packed(bytes.into())

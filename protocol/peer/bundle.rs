@@ -14,8 +14,8 @@ use bytes::Bytes;
 use super::Message;
 use crate::{
     call::{CallError, ErrorKind, Remote},
-    link::posts::{Letter, LetterRun, MOST_LETTERS, read_letters, write_letters, write_runs},
     packed::Packed,
+    stream::{Letter, LetterRun, MAX_LETTERS, read_letters, write_letters, write_runs},
     value::{Text, Value},
 };
 
@@ -82,7 +82,7 @@ fn head(message: &Message) -> Option<(&str, &str, u64)> {
     if !gid.is_local() || service != "gossip" || method != "bundle" {
         return None;
     }
-    let count = arguments.get(2)?.as_f64().filter(|count| (1.0..=MOST_LETTERS as f64).contains(count))?;
+    let count = arguments.get(2)?.as_f64().filter(|count| (1.0..=MAX_LETTERS as f64).contains(count))?;
     Some((arguments.get(0)?.as_str()?, arguments.get(1)?.as_str()?, count as u64))
 }
 

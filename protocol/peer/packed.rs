@@ -61,9 +61,9 @@ mod tests {
     use crate::{
         call::Rights,
         clock::HybridTime,
-        link::posts::Letter,
         peer::{Body, Bundle, Gossip, Request, Stated},
         rumor::{Id, Position, Rumor, Urgency},
+        stream::Letter,
     };
 
     #[test]

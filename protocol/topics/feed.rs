@@ -13,7 +13,7 @@ use super::{
 use crate::{
     packed::Packed,
     value::Text,
-    window::{BatchSize, SendWindow, Ticket, WindowUpdate},
+    window::{BatchSize, Fate, SendWindow, WindowUpdate},
 };
 
 /// How long `subscribe`, `track` and a first `publish` wait for a silent member. A guess: members hear of a newcomer much sooner.
@@ -85,8 +85,8 @@ pub(super) struct Feed {
     pub taking_gaps: BTreeSet<Text>,
     /// Since when the queue has been full. On a thin line, it stays set until the queue is empty.
     filled: Option<Duration>,
-    /// The tokens of the requests under way. One that opens the feed has no ticket.
-    asking: VecDeque<(u64, Option<Ticket>)>,
+    /// The tokens of the requests under way. One that opens the feed has no number.
+    asking: VecDeque<(u64, Option<u64>)>,
     /// Whether to send a batch even if it is empty, to find out whether both ends still agree.
     wants_contact: bool,
     /// When the next request may be made after a failure, or is made because a topic is full.
@@ -250,7 +250,7 @@ impl Feed {
     pub(super) fn reopen(&mut self) {
         let unanswered = self.open.take().into_iter().flat_map(|open| open.window.into_batches());
         // nobody knows whether the member has taken these batches
-        let items = unanswered.flat_map(|(batch, _)| Arc::unwrap_or_clone(batch.items)).map(|item| (item, None));
+        let items = unanswered.flat_map(|(_, batch, _)| Arc::unwrap_or_clone(batch.items)).map(|item| (item, None));
         for (item, count) in items.chain(std::mem::take(&mut self.queue).into_iter().map(|item| (item, Some(1)))) {
             match item {
                 Item::Messages(topic, run) => self.lose(topic, count.map(|_| run.count as u64)),
@@ -287,12 +287,12 @@ impl Feed {
         let mut open = self.open.take();
         let sent = open.as_mut().and_then(|open| {
             let new = (!open.window.has_unsent()).then(|| open.next_batch(self.take_items(now), directory));
-            let (ticket, batch) = open.window.send(now, BatchSize::Any, || new)?;
-            Some((ticket, Batch { feed: open.id, number: ticket.first(), items: batch.items.clone() }))
+            let (number, batch) = open.window.send(now, BatchSize::Any, || new)?;
+            Some((number, Batch { feed: open.id, number, items: batch.items.clone() }))
         });
-        let (ticket, batch) = sent.unzip();
+        let (number, batch) = sent.unzip();
         self.open = open;
-        self.asking.push_back((token, ticket));
+        self.asking.push_back((token, number));
         batch
     }
 
@@ -319,8 +319,8 @@ impl Feed {
         items
     }
 
-    /// Ends a request, and returns its ticket.
-    fn end_request(&mut self, token: u64) -> Option<Ticket> {
+    /// Ends a request, and returns the number of its batch.
+    fn end_request(&mut self, token: u64) -> Option<u64> {
         let place = self.asking.iter().position(|(asked, _)| *asked == token)?;
         self.asking.remove(place)?.1
     }
@@ -341,10 +341,10 @@ impl Feed {
         full: Vec<Text>,
         update: WindowUpdate,
     ) -> Vec<UnansweredBatch> {
-        let Some((ticket, open)) = self.end_request(token).zip(self.open.as_mut()) else { return Vec::new() };
-        // a member passes a batch on as it takes it, whatever it says
-        let update = WindowUpdate { next: update.next.max(ticket.first() + 1), ..update };
-        let batches = open.window.answered(now, ticket, update);
+        let Some((number, open)) = self.end_request(token).zip(self.open.as_mut()) else { return Vec::new() };
+        // the answer acknowledges its batch, whatever it says
+        let update = WindowUpdate { next: update.next.max(number + 1), ..update };
+        let batches = open.window.answered(now, update);
         self.follows_timely_interest = false;
         open.confirmed = batches.last().map_or(open.confirmed, |last| last.confirms);
         let is_question = batches.iter().all(|batch| batch.items.is_empty());
@@ -360,9 +360,8 @@ impl Feed {
     }
 
     pub(super) fn failed(&mut self, now: Duration, token: u64, failure: Failure) {
-        if let Some((ticket, open)) = self.end_request(token).zip(self.open.as_mut()) {
-            let may_have_arrived = true;
-            open.window.failed(ticket, may_have_arrived);
+        if let Some((number, open)) = self.end_request(token).zip(self.open.as_mut()) {
+            open.window.failed(number, Fate::Unknown);
         }
         // requests that fail together count as one failure
         if !self.has_requests() {
@@ -387,10 +386,10 @@ impl OpenFeed {
     }
 
     /// Makes a batch of some items and the next statements, as the window takes it.
-    fn next_batch(&mut self, mut items: Vec<Item>, directory: &Directory) -> (UnansweredBatch, u64, usize) {
+    fn next_batch(&mut self, mut items: Vec<Item>, directory: &Directory) -> (UnansweredBatch, usize) {
         self.add_statements(&mut items, directory);
         let bytes = items.iter().map(Item::bytes).sum();
-        (UnansweredBatch { items: Arc::new(items), confirms: self.complete_up_to() }, 1, bytes)
+        (UnansweredBatch { items: Arc::new(items), confirms: self.complete_up_to() }, bytes)
     }
 
     fn add_statements(&mut self, items: &mut Vec<Item>, directory: &Directory) {

@@ -8,14 +8,12 @@ use chinwag_protocol::{
     call::CallError,
     envelope,
     identity::Gid,
-    link::{
-        posts::{Letter, Post},
-        shared::SharedPost,
-    },
     packed::Packed,
     peer::{Answer, Body, Bundle, Gossip, Message, Reply},
     routing::hash_key,
-    rumor, topics,
+    rumor,
+    stream::{Letter, Part, Post},
+    topics,
     value::Value,
     wire::{self, Limits},
 };
@@ -68,19 +66,10 @@ pub(crate) fn of_typed(Typed { call, message, .. }: &Typed) -> RequestContents {
             return None;
         }
         match call.method.as_str() {
-            "post" if SharedPost::is_in(&blob) => {
-                let post = SharedPost::read(&blob).ok()?;
-                let of_part = |(_, actor, indices)| of_letters(actor, &post.letters[indices], " (one way)");
-                RequestContents::one_way(post.parts().flat_map(of_part).collect())
-            }
             "post" => {
-                let post = Post::read(&blob).ok()?;
-                RequestContents::one_way(of_letters(&post.actor, &post.letters, " (one way)"))
-            }
-            "follow" => {
-                let post = Post::read(&blob).ok()?;
-                let (name, body) = of_letters(&post.actor, &post.letters, "").pop()?;
-                Some(RequestContents::call(name, body, Gid::local()))
+                let post = Post::read(&blob).ok()??;
+                let of_part = |part: Part<'_>| of_letters(part.actor, &post.letters[part.indices], " (one way)");
+                RequestContents::one_way(post.parts().flat_map(of_part).collect())
             }
             "feed" => {
                 let (_, _, envelope::InCluster::<topics::Request> { request, .. }) = envelope::open(&blob).ok()?;

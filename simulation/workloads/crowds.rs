@@ -12,7 +12,7 @@ use std::{
 
 use actix::{Actor, ActorContext as _, AsyncContext as _, Context, Handler, Message, ResponseFuture, WrapFuture as _};
 use chinwag_actors::offer::{Offer, RemoteRecipient};
-use chinwag_protocol::{call::CallError, link::shared::MAX_SHARED_BYTES, monitor::Down};
+use chinwag_protocol::{call::CallError, monitor::Down, stream::MAX_SHORT_BYTES};
 use rand::{RngExt as _, rngs::ChaCha8Rng};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
@@ -195,7 +195,7 @@ impl Speaker {
                 5..=24 => Mood::Slow,
                 _ => Mood::Fast,
             };
-            let length = if rng.random_ratio(1, 200) { MAX_SHARED_BYTES + 8_000 } else { pick(&[0, 100], rng) };
+            let length = if rng.random_ratio(1, 200) { MAX_SHORT_BYTES + 7_000 } else { pick(&[0, 100], rng) };
             match rng.random_range(0..100) {
                 0 => {
                     for _ in 0..BURST {

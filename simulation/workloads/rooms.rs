@@ -13,7 +13,7 @@ use chinwag_actors::{
 };
 use chinwag_protocol::{
     call::CallError,
-    link::shared::MAX_SHARED_BYTES,
+    stream::MAX_SHORT_BYTES,
     sync::{Mutex, MutexGuard},
 };
 use rand::{RngExt as _, rngs::ChaCha8Rng};
@@ -220,7 +220,7 @@ impl RoomVisitor {
                 2..=11 => Effect::Pause,
                 _ => Effect::None,
             };
-            let length = if rng.random_ratio(1, 200) { MAX_SHARED_BYTES + 8_000 } else { pick(&[0, 100], rng) };
+            let length = if rng.random_ratio(1, 200) { MAX_SHORT_BYTES + 7_000 } else { pick(&[0, 100], rng) };
             match rng.random_range(0..100) {
                 0..=1 => {
                     for _ in 0..BURST {

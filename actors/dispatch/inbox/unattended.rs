@@ -1,6 +1,6 @@
 //! The messages that have nothing to wait for, and so get no line and no task.
 //!
-//! The letters of a shared stream are for unnamed actors, which nothing replaces. A *lone* rumor is one small typed message with nothing
+//! Letters for an unnamed actor that keeps up go straight to its thread, because nothing replaces such an actor. A *lone* rumor is one small typed message with nothing
 //! ahead of it, for an actor on another thread. A process that wakes for one rumor has cold caches, so a shorter path through
 //! the code makes it faster.
 
@@ -10,19 +10,16 @@ use std::{
 };
 
 use chinwag_protocol::{
-    call::{Call, CallError},
-    link::{
-        posts::Letter,
-        shared::{MAX_SHARED_BYTES, SharedPost, Verdict},
-    },
+    call::{Call, CallContext, CallError},
+    stream::{Letter, Part, Post, Refusal},
     value::Text,
 };
 
 use super::{Accepted, Inbox};
 use crate::{
-    cluster::{offered::Offered, providers::is_unnamed},
+    cluster::offered::Offered,
     delivery::{LetterPart, Unattended, UnattendedLetters, charge_of_all},
-    dispatch::rights::{check_rights_of_packed, may_ship_code},
+    dispatch::rights::{check_rights, check_rights_of_packed, may_ship_code},
     limits::limiter::client_of,
     request::letters::LetterSet,
     runtime::errors::unknown_method,
@@ -33,9 +30,9 @@ use crate::{
 const MAX_LONE_RUMORS: usize = 4;
 const MAX_LONE_BYTES: usize = 8 << 10;
 
-/// The letters of a shared post that go on to their actors.
+/// The letters of a post that go straight to their actors.
 #[derive(Default)]
-struct SortedPost {
+pub(crate) struct DirectParts {
     parts: Vec<LetterPart>,
     /// Their methods that are counted apart, each with one of its actors. The tag of a part is an index of these.
     methods: Vec<(Arc<Offered>, Text)>,
@@ -43,7 +40,7 @@ struct SortedPost {
     bytes: usize,
 }
 
-impl SortedPost {
+impl DirectParts {
     fn add(&mut self, offered: &Arc<Offered>, method: usize, letters: &[Letter], indices: Range<usize>) {
         let name = &letters[indices.start].method;
         let tag =
@@ -102,28 +99,37 @@ impl Inbox {
         })
     }
 
-    /// Adds the letters of a shared post to the queues of their actors, and returns what their sender has to know of these. `call` has the
-    /// context of the post, and its caller may call actors.
-    pub(crate) fn take_shared(&self, call: Call, post: SharedPost) -> Verdict {
+    /// Adds the letters of a part to those that go straight to their actors. `call` has the context of the post.
+    ///
+    /// # Errors
+    /// If their sender may not call actors.
+    pub(crate) fn add_direct_part(
+        &self,
+        call: &Call,
+        post: &Post,
+        part: &Part<'_>,
+        offered: &Arc<Offered>,
+        direct: &mut DirectParts,
+    ) -> Result<(), Refusal> {
+        let rights = call.context.rights;
+        let of_part = post.causes.of_letter(part.indices.start).map_or(rights, |cause| rights.and(cause.rights()));
+        if of_part == rights || part.indices.is_empty() {
+            self.sort_letters(call, offered, &post.letters, part.indices.clone(), direct);
+            return Ok(());
+        }
+        let mut call = call.clone();
+        call.context.rights = of_part;
+        check_rights(&call).map_err(|why| Refusal::of_error(&why))?;
+        self.sort_letters(&call, offered, &post.letters, part.indices.clone(), direct);
+        Ok(())
+    }
+
+    /// Adds those letters to the queues of their actors' threads.
+    pub(crate) fn deliver_directly(&self, context: CallContext, post: Post, sorted: DirectParts) {
         let state = &self.pipeline.state;
         let wiring = self.pipeline.caller.wiring();
-        // Actors that hang must not use up the inbox, because every other one would then wait behind them.
-        let most_bytes = if state.budgets.is_inbox_half_full() { 0 } else { MAX_SHARED_BYTES };
-        let mut verdict = Verdict::default();
-        let mut sorted = SortedPost::default();
-        for (part, name, indices) in post.parts() {
-            match wiring.offers.find(name).filter(|offered| is_unnamed(name) && offered.takes_messages()) {
-                Some(offered) => {
-                    if offered.inlet.unattended_bytes() > most_bytes {
-                        verdict.behind.push(part);
-                    }
-                    self.sort_letters(&call, &offered, &post.letters, indices, &mut sorted);
-                }
-                None => verdict.ended.push(part),
-            }
-        }
         if sorted.parts.is_empty() {
-            return verdict;
+            return;
         }
         state.meters.count_served(sorted.count);
         let letters = UnattendedLetters {
@@ -135,13 +141,12 @@ impl Inbox {
                 .map(|(actor, method)| self.pipeline.meter_of_unnamed(actor, method))
                 .collect(),
             kind: MessageKind::OneWay,
-            permit: Some(state.budgets.message_bytes.charge(client_of(call.context.client(), ""), sorted.bytes)),
-            context: call.context,
+            permit: Some(state.budgets.message_bytes.charge(client_of(context.client(), ""), sorted.bytes)),
+            context,
             clock: state.clock,
             work: [wiring.stage.begin_in_inbox(), None],
         };
         self.note_unattended(letters.deliver(&wiring.queues));
-        verdict
     }
 
     /// Adds the letters for one actor to those that go on, and reports the others.
@@ -151,7 +156,7 @@ impl Inbox {
         offered: &Arc<Offered>,
         letters: &[Letter],
         mut indices: Range<usize>,
-        sorted: &mut SortedPost,
+        sorted: &mut DirectParts,
     ) {
         let is_plain = |letter: &Letter| !may_ship_code(call, &letter.message);
         for alike in

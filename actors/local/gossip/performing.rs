@@ -8,10 +8,10 @@ use chinwag_protocol::{
     call::{Call, CallError, Client, ErrorKind, Reply, Rights},
     group::{Entry, Group},
     identity::{Gid, Nid},
-    link::posts::Letter,
     peer::{Bundle, Message, Shared, WRITES},
     release_if_empty,
     rumor::{Id, Output, Rumor},
+    stream::Letter,
     value::Value,
 };
 use tokio::sync::oneshot;

@@ -656,6 +656,6 @@ async fn part(shared: Rc<Shared>, states: Vec<(Text, Packed)>) {
     let Shared { wiring, plan, machine, .. } = &*shared;
     let is_own = |name: &KeyName| name.name == plan.name && name.gid == plan.gid && machine.borrow().holds(&name.key);
     // the messages for a key of this host wait for its state in turn
-    until_heard(wiring, is_own).await;
+    until_heard(wiring, |service| KeyName::of_service(service).is_some_and(|(name, _)| !is_own(&name))).await;
     shared.tell(HostEvent::Parted(states));
 }

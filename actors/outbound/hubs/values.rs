@@ -8,12 +8,12 @@ use chinwag_protocol::{
     envelope,
     identity::{Gid, Nid},
     lifecycle::Phase,
-    link::posts::Letter,
     path::{
         self,
         Outcome::{Ending, Refused, Unsupported},
     },
     routing::mix,
+    stream::Letter,
     swim::Status,
     values::{
         Answer, Comparison, ComparisonReply, ComparisonRequest, Outcome, Purpose, Question, Replica, Saved, Schedule,

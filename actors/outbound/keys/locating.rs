@@ -1,4 +1,4 @@
-//! Finds the instance of a key, and makes the lines follow the hosts.
+//! Finds the instance of a key, and makes the routes of keys follow the hosts.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -16,12 +16,7 @@ use super::asking::ask;
 use crate::{
     cluster::providers::is_unnamed,
     runtime::backoff::Backoff,
-    wiring::{
-        caller::Caller,
-        keys::{Hosts, KeyLine, LineRoute, Located},
-        node_wiring::NodeWiring,
-        outboxes::Target,
-    },
+    wiring::{caller::Caller, keys::Hosts, node_wiring::NodeWiring, outboxes::Instance},
 };
 
 /// The pauses between questions that bring no progress. A guess.
@@ -30,7 +25,7 @@ pub(super) const PAUSES: Backoff = Backoff::new(Duration::from_millis(2), Durati
 /// How many hints are followed without a pause: to the owner, to the holder, and back after a move.
 const QUICK_HOPS: usize = 3;
 
-/// Returns the hosts of a name, as the lines follow them.
+/// Returns the hosts of a name, as the routes follow them.
 pub(super) fn hosts_of(wiring: &NodeWiring, gid: &Gid, name: &Text) -> Arc<Hosts> {
     let fact = fact_key(gid, name);
     if let Some(known) = wiring.keys.views.borrow().get(&fact) {
@@ -48,8 +43,8 @@ pub(super) fn hosts_of(wiring: &NodeWiring, gid: &Gid, name: &Text) -> Arc<Hosts
     read.unwrap_or_else(|| Arc::new(Hosts::read(&wiring.cluster, gid, name)))
 }
 
-/// Reads the hosts again, and makes the lines leave those that drain or are gone. Only the node's thread may call this.
-pub(crate) fn follow_hosts(wiring: &NodeWiring) {
+/// Reads the hosts again, and makes the routes leave those that drain or are gone. Only the node's thread may call this.
+pub(crate) fn follow_hosts(wiring: &Arc<NodeWiring>) {
     let mut changed = Vec::new();
     wiring.keys.views.send_if_modified(|views| {
         views.retain(|_, known| {
@@ -63,22 +58,27 @@ pub(crate) fn follow_hosts(wiring: &NodeWiring) {
         !changed.is_empty()
     });
     for hosts in changed {
-        for line in wiring.keys.lines(|line| line.name.name == hosts.name && line.name.gid == hosts.gid) {
-            leave_unless_open(wiring, &line, &hosts);
+        let all_keys = KeyName { gid: hosts.gid.clone(), name: hosts.name.clone(), key: Text::default() }.address();
+        let is_stale = |instance: &Instance| !hosts.view.takes_messages(&instance.host);
+        for outbox in wiring
+            .traffic
+            .outboxes
+            .routed_with(&all_keys, |outbox| outbox.instance().is_some_and(|instance| is_stale(&instance)))
+        {
+            wiring.leave_if(&outbox, is_stale);
         }
     }
 }
 
-fn leave_unless_open(wiring: &NodeWiring, line: &Arc<KeyLine>, hosts: &Hosts) {
-    let mut state = line.lock();
-    if matches!(&state.route, LineRoute::Open(instance) if !hosts.view.takes_messages(&instance.host)) {
-        state.leave();
-        wiring.keys.ensure_task(line);
-    }
+/// The instance of a key.
+pub(crate) struct Located {
+    pub instance: Instance,
+    /// The term in which its state began.
+    pub birth: Term,
 }
 
 /// Waits until a node no longer holds keys of a name.
-pub(super) async fn until_gone(wiring: &NodeWiring, name: &KeyName, host: Nid) {
+async fn until_gone(wiring: &NodeWiring, name: &KeyName, host: Nid) {
     let mut views = wiring.keys.views.subscribe();
     while hosts_of(wiring, &name.gid, &name.name).view.hosting_of(&host).is_some() && views.changed().await.is_ok() {}
 }
@@ -154,7 +154,8 @@ async fn ask_hosts(
                 let view = &hosts_of(wiring, &name.gid, &name.name).view;
                 if is_unnamed(&address) && view.takes_messages(&asked) {
                     let drains = view.hosts().next().is_none();
-                    return located(wiring, Target::new(node.clone(), address), birth, drains).map(Some);
+                    let calls_on_host = wiring.traffic.calls.on(wiring.time.now(), asked, drains);
+                    return Ok(Some(Located { instance: Instance::new(node.clone(), address, calls_on_host), birth }));
                 }
             }
             Ok(Answer::Absent) => return Ok(None),
@@ -181,16 +182,4 @@ async fn ask_hosts(
         }
         wiring.time.clock.sleep(pauses.pause()).await;
     }
-}
-
-fn located(wiring: &NodeWiring, target: Target, birth: Term, drains: bool) -> Result<Located, CallError> {
-    let host = target.node.key();
-    Ok(Located {
-        outbox: target.outbox(&wiring.traffic.outboxes)?.clone(),
-        target: Arc::new(target),
-        host,
-        birth,
-        calls_on_host: wiring.traffic.calls.on(wiring.time.now(), host, drains),
-        calls: Arc::default(),
-    })
 }

@@ -1,9 +1,6 @@
 //! Sends messages to the [actors for each key](chinwag_protocol::keys).
 //!
-//! ```text
-//! a message -> the line of its key -> the outbox of the key's instance -> as to any unnamed actor
-//!                   ^ what the instance refuses comes back
-//! ```
+//! A key is a destination that moves: its [outbox](crate::wiring::outboxes) has a route, and asks the hosts when that is not open.
 //!
 //! A message for an instance on this node takes the same way. It is thus always packed, and can wait for another host.
 
@@ -12,7 +9,6 @@ mod listing;
 mod locating;
 mod plain_calls;
 mod routing;
-mod sending;
 
 pub use self::listing::KeyPage;
 pub(crate) use self::{
@@ -20,5 +16,5 @@ pub(crate) use self::{
     listing::list_running,
     locating::{drop_unreadable_state, follow_hosts, locate, stop_deleted},
     plain_calls::call_plainly,
-    routing::{KeyAddress, start_router, waiting_lines},
+    routing::{KeyAddress, start_router},
 };

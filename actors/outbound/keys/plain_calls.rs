@@ -6,6 +6,8 @@
 //! POST /chat/rooms/@busiest []
 //! ```
 
+use std::sync::Arc;
+
 use chinwag_protocol::{
     call::{Answer, Call, CallError, Reply},
     identity::Gid,
@@ -19,7 +21,12 @@ use super::{
     locating::drop_unreadable_state,
     routing::KeyAddress,
 };
-use crate::{cluster::providers::is_method_of_keys, runtime::errors::unknown_method, wiring::caller::Caller};
+use crate::{
+    cluster::providers::is_method_of_keys,
+    outbound::streams,
+    runtime::errors::unknown_method,
+    wiring::{caller::Caller, outboxes::Target},
+};
 
 /// Runs a call on a name whose members host keys. `start: false` keeps it from starting the key, and `dropUnreadable: true`
 /// first drops a state that no host can read.
@@ -71,6 +78,10 @@ pub(crate) async fn call_plainly(caller: &Caller, call: &Call) -> Reply {
     if drops_unreadable {
         drop_unreadable_state(caller, &address.name).await?;
     }
-    let passed = Call::new(Gid::local(), service, call.method.clone(), Vec::new()).within(caller.context()?);
-    address.call(caller.wiring(), passed, message, None)?.await?.to_reply()
+    let wiring = caller.wiring();
+    let target = Arc::new(Target::moving(wiring.me.clone(), &call.gid, service.clone()));
+    address.attach(wiring, &target)?;
+    let passed =
+        Call::new(Gid::local(), service, address.method_on_host(&call.method), Vec::new()).within(caller.context()?);
+    streams::send(wiring, &target, passed, message, None).await?.to_reply()
 }

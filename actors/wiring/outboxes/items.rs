@@ -1,24 +1,20 @@
-//! What waits in an outbox, and what has left it without an acknowledgement.
-
-use std::sync::Arc;
+//! What waits in an outbox.
 
 use chinwag_protocol::{
-    call::{CallContext, CallError},
-    link::posts::{Letter, LetterRun},
+    call::{Call, CallContext, CallError},
     packed::Packed,
-    sync::Mutex,
+    stream::{Frame, Letter, LetterRun, Letters, Weight},
     value::{Text, Value},
-    window::SendWindow,
 };
 use tokio::{sync::oneshot, time::Instant};
 
-use crate::{
-    limits::limiter::Permit,
-    platform::transport::{Replier, Typed},
-};
+use crate::{limits::limiter::Permit, platform::transport::Replier};
 
 /// What a one-way message is charged beside its bytes.
 pub(crate) const LETTER_BYTES: usize = size_of::<Item>();
+
+/// One-way messages, or a call.
+pub(crate) type Item = Frame<Outgoing, Box<QueuedCall>>;
 
 /// A one-way message or a typed rumor that has no place in a queue yet.
 pub(crate) struct Draft<'a> {
@@ -43,16 +39,6 @@ pub(crate) struct Outgoing {
     /// Gets the outcome, if there is one message and its sender waits for it. A sender that gives up takes the message back.
     pub outcome: Option<oneshot::Sender<Result<(), CallError>>>,
     pub permit: Permit,
-    /// Set if they are for a key.
-    pub place: Option<Place>,
-}
-
-/// The position of letters in the line of their key. If an instance refuses them, the line takes them back at this position.
-#[derive(Clone, Copy)]
-pub(crate) struct Place {
-    /// The number of the first one among the messages of the line.
-    pub number: u64,
-    pub may_start: bool,
 }
 
 impl Outgoing {
@@ -61,8 +47,22 @@ impl Outgoing {
         self.context == other.context && self.options == other.options
     }
 
-    pub(super) fn bytes(&self) -> usize {
-        self.letters.bytes() + self.letters.count() * LETTER_BYTES
+    /// Adds a message, if it is like these and gets the room for it. Returns whether it has.
+    pub(super) fn append(&mut self, draft: &Draft<'_>) -> bool {
+        let is_like = self.outcome.is_none() && self.context == draft.context && self.options == draft.options;
+        let is_taken = is_like
+            && self.letters.takes(draft.method, &draft.message)
+            && self.permit.take_more(LETTER_BYTES + draft.message.len());
+        if is_taken {
+            self.letters.append(&draft.message);
+        }
+        is_taken
+    }
+}
+
+impl Letters for Outgoing {
+    fn weight(&self) -> Weight {
+        Weight { count: self.letters.count(), bytes: self.letters.bytes() }
     }
 }
 
@@ -78,37 +78,32 @@ pub(crate) fn runs_of(batch: &[Outgoing]) -> Vec<&LetterRun> {
 
 /// A call that waits.
 pub(crate) struct QueuedCall {
-    pub typed: Typed,
+    pub call: Call,
+    pub message: Packed,
     pub deadline: Instant,
     pub replier: Replier,
     /// Its place among the calls that wait.
     pub waiting: Option<Permit>,
 }
 
-#[expect(clippy::large_enum_variant, reason = "nearly all items are letters, and a box would cost each an allocation")]
-pub(crate) enum Item {
-    Letter(Outgoing),
-    Call(Box<QueuedCall>),
-    /// Dropped once the one-way messages before it have arrived, or never will.
-    Watcher(oneshot::Sender<()>),
+impl QueuedCall {
+    /// Returns whether its time is over, or its caller no longer waits.
+    pub(crate) fn is_over(&self, now: Instant) -> bool {
+        self.deadline <= now || self.replier.is_gone()
+    }
 }
 
-/// The one-way messages that have left in batches of the type `B`.
-pub(crate) struct Stream<B> {
-    pub id: u32,
-    pub window: SendWindow<B>,
+/// What a mark in a queue waits for. The two differ only for a destination that moves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MarkKind {
+    /// The earlier one-way messages have arrived at any instance, or are lost.
+    AtDestination,
+    /// None of them is on its way to the present instance.
+    AtInstance,
 }
 
-/// The letters of a post, and the calls that have left behind them.
-pub(crate) struct PostBatch {
-    pub letters: Vec<Outgoing>,
-    pub followers: Vec<Follower>,
-}
-
-/// A call that its receiver begins only after a batch. It goes back into the queue with that batch if the receiver never takes the batch.
-pub(crate) struct Follower {
-    /// Empty once the call has ended or has gone back.
-    pub call: Arc<Mutex<Option<QueuedCall>>>,
-    /// Dropped once the fate of the batch is known.
-    pub _settled: oneshot::Sender<()>,
+/// A mark, which acts when it is dropped.
+pub(crate) struct Mark {
+    pub kind: MarkKind,
+    pub _passed: oneshot::Sender<()>,
 }

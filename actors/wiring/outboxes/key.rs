@@ -23,12 +23,12 @@ impl Key {
         Key { port: Some(node.port()), host_or_group: host::canonical(node.ip()).into(), actor }
     }
 
-    /// Returns the key that stands for all unnamed actors of this one's node. It comes before theirs.
+    /// Returns the key that stands for all actors of this one's node. It comes before theirs.
     pub(crate) fn of_its_node(&self) -> Key {
         Key { port: self.port, host_or_group: self.host_or_group.clone(), actor: Text::default() }
     }
 
-    pub(super) fn is_of_node(&self) -> bool {
+    pub(crate) fn is_of_node(&self) -> bool {
         self.port.is_some()
     }
 
@@ -45,7 +45,7 @@ impl fmt::Display for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.port {
             Some(port) if self.actor.is_empty() => {
-                write!(f, "the unnamed actors of {}", NodeAddr::new(self.host_or_group.as_str(), port))
+                write!(f, "the actors of {}", NodeAddr::new(self.host_or_group.as_str(), port))
             }
             Some(port) => write!(f, "{} of {}", self.actor, NodeAddr::new(self.host_or_group.as_str(), port)),
             None => write!(f, "{} in {}", self.actor, self.host_or_group),

@@ -1,30 +1,38 @@
-//! [`Outbox`]: the typed messages that wait to leave for one actor, whether or not their senders want an answer.
+//! [`Outbox`]: the typed messages that wait to leave for one destination, whether or not their senders want an answer.
 //!
-//! A task takes a [`Queue`] from its front, so its messages stay in order: a call goes onto the link, and one-way messages leave in
-//! batches. A call behind such a batch is a [`Follower`]. What has gathered makes the next batch, and a lone message waits for nothing.
+//! ```text
+//! an address -> the outbox of its destination -> the queue of its thread -> the stream of that thread to the destination's node
+//! ```
 //!
-//! The node's thread empties the first queue, so its messages leave even if their sender blocks or ends. A thread of actix calls over links of
-//! its own, which saves waking two threads for each call. It then has a queue of its own, and a sender changes queues only while its last one
-//! is idle.
+//! A *destination* is an actor of a node, or a name whose instance can move, such as a key or a singleton. The second kind has a
+//! [`Route`], and a [`Locator`] that finds its instance. Nothing else differs.
 //!
-//! The first queue of an unnamed actor needs no task while it has few letters. It takes turns with others in one stream (`sharing.rs`).
+//! The node's thread sends the messages of all threads, so they leave even if their sender blocks or ends. But a thread of actix calls over
+//! links of its own, which saves waking two threads for each call. It then has a queue of its own, and a thread changes queues only while
+//! its last one is idle.
+//!
+//! Whoever changes a queue lets it [advance](OutboxState::advance), and sees to the [`Followup`] once the outbox is unlocked.
 
 mod items;
 mod key;
 mod outbox;
 mod queue;
-mod shared;
-mod sharing;
+mod route;
+mod streams;
+mod stuck;
 mod table;
 mod target;
+mod thread;
 
 pub(crate) use self::{
-    items::{Draft, Follower, Item, LETTER_BYTES, Outgoing, Place, PostBatch, QueuedCall, Stream, bytes_of, runs_of},
+    items::{Draft, Item, LETTER_BYTES, MarkKind, Outgoing, QueuedCall, bytes_of, runs_of},
     key::Key,
-    outbox::{Appended, NODE_QUEUE, Outbox},
-    queue::{CallBounds, Pacing, Queue},
-    shared::{SharedBatch, SharedQueue},
-    sharing::{PartSize, SharedTurn, can_follow},
+    outbox::{Followup, Outbox, OutboxState, QueueChoice},
+    queue::{CallBounds, Pacing, Queue, SizeClass},
+    route::{Instance, Locator, Route, RouteNeed, is_gone},
+    streams::{Listed, OpenStream, Peer, QueueRef, SentPost, StreamList},
+    stuck::Stuck,
     table::Outboxes,
     target::Target,
+    thread::SendingThread,
 };

@@ -1,86 +1,117 @@
 //! [`Outboxes`]: the outboxes of a node.
 
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     identity::NodeAddr,
     sync::{Mutex, MutexGuard},
     value::Text,
 };
-use tokio::sync::oneshot;
 
-use super::{
-    key::Key,
-    outbox::{NODE_QUEUE, Outbox},
-    queue::{CallBounds, Queue},
-    shared::SharedQueues,
-};
-use crate::limits::limiter::Limiter;
+use super::{key::Key, outbox::Outbox, queue::CallBounds, route::Locator, streams::Streams, stuck::StuckTable};
 
-/// How many outboxes a node keeps although nothing uses them. A guess; a new one costs one-way messages a round trip.
+/// How many outboxes of actors a node keeps although nothing uses them. A guess; a new one begins with little credit.
 const MAX_UNUSED_OUTBOXES: usize = 1_024;
 
-/// How many streams of single unnamed actors of one node start at a time. A guess: far fewer than a link takes, so that a broadcast to many
-/// sessions is not refused, and leaves room for calls.
-const MAX_STARTS: usize = 1_024;
+/// The same for destinations that move. A guess: as many as a node may have unnamed actors. A new one has to ask for its instance.
+const MAX_UNUSED_ROUTES: usize = 131_072;
 
 /// The outboxes of a node.
 pub(crate) struct Outboxes {
     pub bounds: CallBounds,
-    pub shared: SharedQueues,
-    boxes: Mutex<OutboxTable>,
-    /// The queues whose oldest one-way message has waited for longer than its path explains, each with its index and that time.
-    stuck: Mutex<BTreeMap<(Key, usize), Duration>>,
-    has_stuck: AtomicBool,
-    /// For each node, the limiter of the streams that start.
-    starts: Mutex<BTreeMap<Key, Arc<Limiter>>>,
+    pub streams: Streams,
+    pub stuck: Arc<StuckTable>,
+    of_actors: Mutex<OutboxTable<Key>>,
+    /// Those of the destinations that move, by their names.
+    routed: Mutex<OutboxTable<Text>>,
 }
 
-struct OutboxTable {
-    by_key: BTreeMap<Key, Arc<Outbox>>,
+struct OutboxTable<K> {
+    entries: BTreeMap<K, Entry>,
     /// The unused outboxes are dropped when the table has this many.
     max_len: usize,
+    max_unused: usize,
+}
+
+struct Entry {
+    outbox: Arc<Outbox>,
+    /// Whether it was asked for since the last [`Outboxes::forget_unused_routes`].
+    is_recent: bool,
+}
+
+impl Entry {
+    fn is_in_use(&self) -> bool {
+        Arc::strong_count(&self.outbox) > 1 || !self.outbox.is_idle()
+    }
+}
+
+impl<K: Ord + Clone> OutboxTable<K> {
+    fn new(max_unused: usize) -> Mutex<OutboxTable<K>> {
+        Mutex::new(OutboxTable { entries: BTreeMap::new(), max_len: max_unused, max_unused })
+    }
+
+    fn find_or_add(&mut self, name: &K, make: impl FnOnce() -> Outbox) -> Arc<Outbox> {
+        if let Some(entry) = self.entries.get_mut(name) {
+            entry.is_recent = true;
+            return entry.outbox.clone();
+        }
+        if self.entries.len() >= self.max_len {
+            self.entries.retain(|_, entry| entry.is_in_use());
+            self.max_len = 2 * self.entries.len() + self.max_unused;
+        }
+        let outbox = Arc::new(make());
+        self.entries.insert(name.clone(), Entry { outbox: outbox.clone(), is_recent: true });
+        outbox
+    }
+
+    fn outboxes(&self) -> impl Iterator<Item = &Arc<Outbox>> {
+        self.entries.values().map(|entry| &entry.outbox)
+    }
 }
 
 impl Outboxes {
     pub(crate) fn new(bounds: CallBounds) -> Outboxes {
         Outboxes {
             bounds,
-            shared: SharedQueues::default(),
-            boxes: Mutex::new(OutboxTable { by_key: BTreeMap::new(), max_len: MAX_UNUSED_OUTBOXES }),
-            stuck: Mutex::default(),
-            has_stuck: false.into(),
-            starts: Mutex::default(),
+            streams: Streams::default(),
+            stuck: Arc::default(),
+            of_actors: OutboxTable::new(MAX_UNUSED_OUTBOXES),
+            routed: OutboxTable::new(MAX_UNUSED_ROUTES),
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, OutboxTable> {
-        self.boxes.lock()
+    fn of_actors(&self) -> MutexGuard<'_, OutboxTable<Key>> {
+        self.of_actors.lock()
     }
 
     pub(crate) fn of(&self, key: &Key) -> Arc<Outbox> {
-        let OutboxTable { by_key: boxes, max_len } = &mut *self.lock();
-        if let Some(outbox) = boxes.get(key) {
-            return outbox.clone();
-        }
-        if boxes.len() >= *max_len {
-            boxes.retain(|_, outbox| Arc::strong_count(outbox) > 1 || !outbox.is_idle());
-            *max_len = 2 * boxes.len() + MAX_UNUSED_OUTBOXES;
-        }
-        let outbox = Arc::new(Outbox::new(key.actor.clone(), self.bounds));
-        boxes.entry(key.clone()).or_insert(outbox).clone()
+        self.of_actors().find_or_add(key, || Outbox::new(key.actor.clone(), None))
     }
 
     /// Returns the outbox of an actor, if it has one.
     pub(crate) fn find(&self, key: &Key) -> Option<Arc<Outbox>> {
-        self.lock().by_key.get(key).cloned()
+        self.of_actors().entries.get(key).map(|entry| entry.outbox.clone())
+    }
+
+    /// Returns the outbox of a destination that moves. `locator` is called if it has none yet.
+    pub(crate) fn routed(&self, name: &Text, locator: impl FnOnce() -> Arc<dyn Locator>) -> Arc<Outbox> {
+        self.routed.lock().find_or_add(name, || Outbox::new(name.clone(), Some(locator())))
+    }
+
+    pub(crate) fn find_routed(&self, name: &str) -> Option<Arc<Outbox>> {
+        self.routed.lock().entries.get(name).map(|entry| entry.outbox.clone())
+    }
+
+    /// Returns the outboxes of the destinations that move, whose names begin with a prefix and which satisfy `predicate`.
+    pub(crate) fn routed_with(&self, prefix: &str, predicate: impl Fn(&Outbox) -> bool) -> Vec<Arc<Outbox>> {
+        let routed = self.routed.lock();
+        let entries = routed.entries.range(Text::from(prefix)..).take_while(|(name, _)| name.starts_with(prefix));
+        entries.map(|(_, entry)| &entry.outbox).filter(|outbox| predicate(outbox)).cloned().collect()
+    }
+
+    /// Drops the outboxes of the destinations that move, unless they were used since the last call.
+    pub(crate) fn forget_unused_routes(&self) {
+        self.routed.lock().entries.retain(|_, entry| std::mem::take(&mut entry.is_recent) || entry.is_in_use());
     }
 
     /// Closes the addresses of an actor, if there are any.
@@ -90,108 +121,81 @@ impl Outboxes {
         }
     }
 
-    /// Returns how many one-way messages and rumors have yet to leave or to be acknowledged.
+    /// Returns how many one-way messages and rumors have yet to leave or to be passed on.
     pub(crate) fn letters(&self) -> usize {
-        let of_queue = |queue: &Queue| {
-            let under_way =
-                queue.stream.iter().flat_map(|stream| stream.window.batches()).flat_map(|batch| &batch.letters);
-            let shared = queue.sharing.as_ref().map_or(0, |sharing| sharing.letters);
-            queue.letters + shared + under_way.map(|outgoing| outgoing.letters.count()).sum::<usize>()
-        };
-        self.lock().by_key.values().map(|outbox| outbox.lock().iter().map(of_queue).sum::<usize>()).sum()
+        let letters =
+            |outbox: &Arc<Outbox>| -> usize { outbox.lock().queues.iter().map(|queue| queue.frames.letters()).sum() };
+        let of_actors: usize = self.of_actors().outboxes().map(letters).sum();
+        of_actors + self.routed.lock().outboxes().map(letters).sum::<usize>()
     }
 
     /// Returns whether a message to an actor waits or has no answer yet.
     pub(crate) fn is_busy(&self, key: &Key) -> bool {
-        self.lock().by_key.get(key).is_some_and(|outbox| !outbox.is_idle())
+        self.find(key).is_some_and(|outbox| !outbox.is_idle())
     }
 
-    /// Returns for how long the oldest batch of one-way messages to an actor has waited for its acknowledgement.
+    /// Returns for how long the oldest one-way message that has left for an actor has waited for it.
     pub(crate) fn lag(&self, key: &Key, now: Duration) -> Duration {
-        let lag = |outbox: &Arc<Outbox>| {
-            outbox.lock().iter().filter_map(|queue| Some(queue.stream.as_ref()?.window.lag(now))).max()
-        };
-        self.lock().by_key.get(key).and_then(lag).unwrap_or_default()
+        let Some(outbox) = self.find(key) else { return Duration::ZERO };
+        outbox.lock().queues.iter().map(|queue| queue.frames.lag(now)).max().unwrap_or_default()
     }
 
-    /// Notes for how long a queue has been stuck, or that it is not.
-    pub(crate) fn note_stuck(&self, queue: (&Key, usize), time: Option<Duration>) {
-        let mut stuck = self.stuck.lock();
-        let queue = (queue.0.clone(), queue.1);
-        match time {
-            Some(time) => stuck.insert(queue, time),
-            None => stuck.remove(&queue),
-        };
-        self.has_stuck.store(!stuck.is_empty(), Ordering::Relaxed);
+    /// Returns the outboxes for the actors of a node.
+    pub(crate) fn of_node(&self, node: &NodeAddr) -> Vec<Arc<Outbox>> {
+        self.of_node_with(node, |_| true)
     }
 
-    pub(crate) fn has_stuck(&self) -> bool {
-        self.has_stuck.load(Ordering::Relaxed)
-    }
-
-    /// Returns for how long the one-way messages to an actor have been stuck.
-    pub(crate) fn stuck_for(&self, key: &Key) -> Duration {
-        let stuck = self.stuck.lock();
-        stuck.range((key.clone(), 0)..=(key.clone(), usize::MAX)).map(|(_, time)| *time).max().unwrap_or_default()
-    }
-
-    /// Returns all actors whose messages are stuck, each with that time.
-    pub(crate) fn stuck(&self) -> BTreeMap<Key, Duration> {
-        let stuck = self.stuck.lock();
-        stuck.iter().map(|((key, _), time)| (key.clone(), *time)).collect()
-    }
-
-    /// Returns receivers that resolve once the one-way messages that wait for the actors of a node have arrived or are lost.
-    pub(crate) fn arrivals_at(&self, node: &NodeAddr) -> Vec<oneshot::Receiver<()>> {
-        self.busy_of_node(node).iter().flat_map(|outbox| outbox.arrivals()).collect()
-    }
-
-    /// Returns the outboxes for the actors of a node in which a message waits or has no answer yet.
-    pub(crate) fn busy_of_node(&self, node: &NodeAddr) -> Vec<Arc<Outbox>> {
-        let first = Key::of_node(node, Text::default());
-        let boxes = self.lock();
-        let of_node = boxes.by_key.range(&first..).take_while(|(key, _)| key.has_node_of(&first));
-        of_node.map(|(_, outbox)| outbox).filter(|outbox| !outbox.is_idle()).cloned().collect()
-    }
-
-    /// Returns the same for the actors of all nodes.
-    pub(crate) fn arrivals(&self) -> Vec<oneshot::Receiver<()>> {
-        let boxes = self.lock();
-        let of_actors = boxes.by_key.iter().filter(|(key, _)| key.is_of_node() && !key.actor.starts_with("comm/"));
-        of_actors.flat_map(|(_, outbox)| outbox.arrivals()).collect()
-    }
-
-    /// Returns the outboxes for the actors of a node, each with the actor's name.
-    pub(crate) fn of_node(&self, node: &NodeAddr) -> Vec<(Text, Arc<Outbox>)> {
-        let boxes = self.lock();
-        if boxes.by_key.is_empty() {
+    fn of_node_with(&self, node: &NodeAddr, predicate: impl Fn(&Outbox) -> bool) -> Vec<Arc<Outbox>> {
+        let table = self.of_actors();
+        if table.entries.is_empty() {
             return Vec::new();
         }
         let first = Key::of_node(node, Text::default());
-        let of_node = boxes.by_key.range(&first..).take_while(|(key, _)| key.has_node_of(&first));
-        of_node.map(|(key, outbox)| (key.actor.clone(), outbox.clone())).collect()
+        let of_node = table.entries.range(&first..).take_while(|(key, _)| key.has_node_of(&first));
+        of_node.map(|(_, entry)| &entry.outbox).filter(|outbox| predicate(outbox)).cloned().collect()
     }
 
-    /// Returns the limiter of the streams that start to an actor's node. A stream holds a permit until its first messages have an answer.
-    pub(crate) fn start_limiter(&self, actor: &Key) -> Arc<Limiter> {
-        let node = actor.of_its_node();
-        let mut starts = self.starts.lock();
-        if !starts.contains_key(&node) {
-            starts.retain(|_, places| Arc::strong_count(places) > 1);
+    /// Returns the outboxes in which a message for the application of a node waits or has no answer yet.
+    pub(crate) fn busy_of_node(&self, node: &NodeAddr) -> Vec<Arc<Outbox>> {
+        let mut busy = self.of_node_with(node, |outbox| !outbox.is_idle() && is_of_application(outbox));
+        let of_node = Key::of_node(node, Text::default());
+        let is_there = |outbox: &Outbox| outbox.instance().is_some_and(|instance| instance.key.has_node_of(&of_node));
+        busy.extend(self.routed_with("", |outbox| !outbox.is_idle() && is_there(outbox)));
+        busy
+    }
+
+    /// Returns the same for all nodes, with the destinations that have no instance.
+    pub(crate) fn busy(&self) -> Vec<Arc<Outbox>> {
+        let mut busy = self.routed_with("", |outbox| !outbox.is_idle());
+        for (key, Entry { outbox, .. }) in &self.of_actors().entries {
+            if key.is_of_node() && is_of_application(outbox) && !outbox.is_idle() {
+                busy.push(outbox.clone());
+            }
         }
-        starts.entry(node).or_insert_with(|| Arc::new(Limiter::new(MAX_STARTS))).clone()
+        busy
     }
 
-    /// Returns the most calls of the node's thread that are under way to one actor, and the most that wait for one.
+    /// Returns the most calls of the node's thread that are under way to one destination, and the most that wait for one.
     pub(crate) fn fullest(&self) -> (usize, usize) {
         let mut most_under_way = 0;
         let mut most_waiting = 0;
-        for outbox in self.lock().by_key.values() {
-            if let Some(queue) = outbox.lock().get(NODE_QUEUE) {
-                most_under_way = most_under_way.max(queue.calls_under_way());
+        let mut look_at = |outbox: &Outbox| {
+            for queue in outbox.lock().queues.iter().filter(|queue| queue.thread.is_none()) {
+                most_under_way = most_under_way.max(queue.frames.calls_under_way());
                 most_waiting = most_waiting.max(queue.calls_waiting());
             }
+        };
+        for outbox in self.of_actors().outboxes() {
+            look_at(outbox);
+        }
+        for outbox in self.routed.lock().outboxes() {
+            look_at(outbox);
         }
         (most_under_way, most_waiting)
     }
+}
+
+/// Returns false for the outboxes that carry the requests of topics, values, monitors and keys.
+fn is_of_application(outbox: &Outbox) -> bool {
+    !outbox.actor.starts_with("comm/")
 }

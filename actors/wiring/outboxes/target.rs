@@ -12,7 +12,7 @@ use chinwag_protocol::{
     value::Text,
 };
 
-use super::{key::Key, outbox::Outbox, table::Outboxes};
+use super::{key::Key, outbox::Outbox, streams::Peer, table::Outboxes};
 use crate::limits::limiter::client_of;
 
 /// An actor of a node, as one node calls it.
@@ -42,9 +42,27 @@ impl Target {
         }
     }
 
-    /// Creates the target of a key's address. Its `node` is only a hint, and no part of its identity.
-    pub(crate) fn of_key(node: NodeAddr, gid: &Gid, service: Text) -> Target {
+    /// Creates the target of a destination that moves. Its `node` is only a hint, and no part of its identity. Give it its outbox by
+    /// [`attach`](Self::attach) before the first message.
+    pub(crate) fn moving(node: NodeAddr, gid: &Gid, service: Text) -> Target {
         Target { key: Key::of_group(gid, service.clone()), is_own: false.into(), ..Target::new(node, service) }
+    }
+
+    pub(crate) fn moves(&self) -> bool {
+        !self.key.is_of_node()
+    }
+
+    /// Gives such a target the outbox that `find` returns, unless it has one.
+    pub(crate) fn attach(&self, find: impl FnOnce() -> Result<Arc<Outbox>, CallError>) -> Result<(), CallError> {
+        if self.outbox.get().is_none() {
+            let outbox = find()?;
+            self.outbox.get_or_init(|| outbox);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn peer(&self) -> Peer<'_> {
+        Peer { node: &self.node, key: &self.key }
     }
 
     /// Creates the target for `actor` on `node`, unless `node` is not a valid address.

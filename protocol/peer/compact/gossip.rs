@@ -366,9 +366,9 @@ mod tests {
     #[test]
     fn an_arc_and_letters_arrive_in_every_form_and_give_the_same_digest() {
         use crate::{
-            link::posts::Letter,
             peer::{Bundle, Method, Outgoing, read_handover},
             rumor::Content as _,
+            stream::Letter,
         };
 
         let arc = Handover::read("f0/1f/abc/2/3/ffffffffffffffff").unwrap();

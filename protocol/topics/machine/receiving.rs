@@ -68,16 +68,15 @@ impl Topics {
         let Some((_, window)) = peer.incoming.as_mut().filter(|(known, _)| *known == feed) else {
             return Some(FeedReply::Unknown);
         };
-        if number > window.taken() {
+        if number > window.next() {
             return None;
         }
-        if number == window.taken() {
+        if number == window.next() {
             let grows = || items.iter().any(|item| matches!(item, Item::Interest(..) | Item::Present(..)));
             if self.members_of_node.held() >= self.members_of_node.most() && grows() {
                 return None;
             }
-            window.take(number + 1);
-            window.pass(now, number + 1, items.iter().map(Item::bytes).sum());
+            window.take(now, items.iter().map(Item::bytes).sum());
             for item in Arc::unwrap_or_clone(items) {
                 self.take_item(now, from, item);
             }

@@ -1,0 +1,231 @@
+//! Sends a call that has left its queue, and tells that queue how it has ended.
+
+use std::{fmt, rc::Rc, sync::Arc};
+
+use bytes::Bytes;
+use chinwag_protocol::{
+    call::{Call, CallError, ErrorKind, Performed, Position},
+    identity::NodeAddr,
+    link::Lane,
+    packed::Packed,
+    stream::CallEnd,
+};
+use futures_util::FutureExt as _;
+use tokio::time::Instant;
+
+use crate::{
+    cluster::calls::UnderWay,
+    platform::transport::{CallTracker, Replier, Transport, Typed},
+    request::{Request, Source},
+    runtime::supervise::Delivery,
+    wiring::{
+        messages::DispatchPacked,
+        node_wiring::NodeWiring,
+        outboxes::{Instance, Peer, QueueRef, QueuedCall, StreamList, Target, is_gone},
+    },
+};
+
+/// Puts a call on an actor of this node into the pipeline.
+pub(super) fn to_itself(wiring: &NodeWiring, call: Call, message: Packed) -> Delivery<Result<Packed, CallError>> {
+    wiring.actors.routes.deliver(DispatchPacked(Source::Nested, Request::new(call, wiring.time.clock), message))
+}
+
+/// How a thread reaches a node.
+#[derive(Clone)]
+pub(super) enum Way {
+    /// The node is this one.
+    Here,
+    Over(Rc<dyn Transport>),
+    /// This node has ended.
+    None,
+}
+
+impl Way {
+    /// Makes a call past the queues.
+    pub(super) fn send(&self, wiring: &NodeWiring, node: &NodeAddr, typed: Typed, replier: Replier) {
+        // a replier that is dropped says that the node has ended
+        match self {
+            Way::Here => {
+                let reply = to_itself(wiring, typed.call, typed.message);
+                let _ = wiring.post(Box::pin(reply.map(|reply| replier.reply(reply.flatten().map(Bytes::from)))));
+            }
+            Way::Over(transport) => transport.send(node, typed, replier),
+            Way::None => {}
+        }
+    }
+
+    /// Returns whether calls arrive in the order in which they are made. Plain requests do not.
+    pub(super) fn keeps_order(&self, node: &NodeAddr) -> bool {
+        match self {
+            Way::Here => true,
+            Way::Over(transport) => transport.is_linked(node),
+            Way::None => false,
+        }
+    }
+
+    /// Returns whether a call in a lane has yet to leave, so that one in another lane could overtake it.
+    pub(super) fn is_congested(&self, node: &NodeAddr, lane: Lane) -> bool {
+        matches!(self, Way::Over(transport) if transport.is_congested(node, lane))
+    }
+}
+
+/// Where a call goes.
+#[derive(Clone)]
+pub(super) enum Callee {
+    Target(Arc<Target>),
+    /// The actor of its outbox, on the node of a stream.
+    OfStream(Arc<StreamList>),
+    Instance(Arc<Instance>),
+}
+
+impl Callee {
+    fn peer(&self) -> Peer<'_> {
+        match self {
+            Callee::Target(target) => target.peer(),
+            Callee::OfStream(list) => list.peer(),
+            Callee::Instance(instance) => Peer { node: &instance.node, key: &instance.key },
+        }
+    }
+}
+
+/// A call that has left its queue.
+pub(super) struct LeavingCall {
+    pub queue: QueueRef,
+    pub number: u64,
+    pub to: Callee,
+    /// Set if it follows letters that are not passed yet.
+    pub position: Option<Position>,
+}
+
+impl LeavingCall {
+    /// Sends the call. `deadline` is `None` if its time begins now.
+    pub(super) fn send(
+        self,
+        wiring: &Arc<NodeWiring>,
+        way: &Way,
+        (mut call, message): (Call, Packed),
+        deadline: Option<Instant>,
+        mut replier: Replier,
+    ) {
+        let LeavingCall { queue, number, to, position } = self;
+        let clock = wiring.time.clock;
+        if let Some(deadline) = deadline {
+            call.context.time_left = clock.until(deadline);
+        }
+        let can_come_back = position.is_some() || matches!(to, Callee::Instance(_));
+        let copy = if can_come_back {
+            let deadline = deadline.unwrap_or_else(|| clock.after(call.context.time_left));
+            Some(Box::new(CallCopy { call: call.clone(), message: message.clone(), deadline }))
+        } else {
+            None
+        };
+        call.context.after = position.map(Box::new);
+        let (lane, on_host) = match &to {
+            Callee::Target(target) => (target.lane, None),
+            Callee::OfStream(_) => (Lane::of(&queue.outbox.actor), None),
+            Callee::Instance(instance) => {
+                call.service = instance.key.actor.clone();
+                (instance.lane, Some(instance.calls_on_host.count()))
+            }
+        };
+        let callee = to.clone();
+        let tracked = TrackedCall { wiring: wiring.clone(), queue, number: Some(number), to, copy, _on_host: on_host };
+        replier.tracker = Some(Box::new(tracked));
+        way.send(wiring, callee.peer().node, Typed { call, message, lane }, replier);
+    }
+}
+
+/// What a call that can be refused needs to go back into its queue.
+struct CallCopy {
+    call: Call,
+    message: Packed,
+    deadline: Instant,
+}
+
+/// What a queue keeps of a call until that has its answer.
+struct TrackedCall {
+    wiring: Arc<NodeWiring>,
+    queue: QueueRef,
+    /// `None` once the queue knows of its end.
+    number: Option<u64>,
+    to: Callee,
+    copy: Option<Box<CallCopy>>,
+    _on_host: Option<UnderWay>,
+}
+
+/// What an end says of the way to the actor.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Evidence {
+    Nothing,
+    /// No answer has come, so the call may still be leaving.
+    Silence,
+    InstanceIsGone,
+}
+
+impl TrackedCall {
+    fn note_end(&mut self, mut end: CallEnd<Box<QueuedCall>>, evidence: Evidence) {
+        let Some(number) = self.number.take() else { return };
+        let TrackedCall { wiring, queue: QueueRef { outbox, index }, to, .. } = &*self;
+        let bounds = wiring.traffic.outboxes.bounds;
+        let mut state = outbox.lock();
+        if let (Evidence::InstanceIsGone, Callee::Instance(instance)) = (evidence, to) {
+            state.leave(instance);
+        }
+        let Some(queue) = state.queues.get_mut(*index) else { return };
+        if let CallEnd::Returned(call) = &mut end {
+            queue.readmit_call(call, bounds);
+        }
+        queue.has_abandoned_call |= evidence == Evidence::Silence;
+        queue.frames.end_call(number, end);
+        let followup = match evidence {
+            Evidence::InstanceIsGone => state.advance_all(&wiring.time, bounds),
+            Evidence::Nothing | Evidence::Silence => state.advance(*index, &wiring.time, bounds),
+        };
+        drop(state);
+        wiring.follow_up(outbox, Some(to.peer()), followup);
+    }
+}
+
+impl CallTracker for TrackedCall {
+    fn end(mut self: Box<TrackedCall>, replier: Replier, answer: Result<Bytes, CallError>) {
+        let mut why = match answer {
+            Ok(answer) => {
+                self.note_end(CallEnd::Run, Evidence::Nothing);
+                drop(self);
+                return replier.reply(Ok(answer));
+            }
+            Err(why) => why,
+        };
+        let is_moving = matches!(self.to, Callee::Instance(_)) && is_gone(&why);
+        if let Some(copy) = self.copy.take_if(|_| is_moving || why.is_refused_as(&ErrorKind::Stale)) {
+            let CallCopy { call, message, deadline } = *copy;
+            let call = Box::new(QueuedCall { call, message, deadline, replier, waiting: None });
+            let evidence = if is_moving { Evidence::InstanceIsGone } else { Evidence::Nothing };
+            return self.note_end(CallEnd::Returned(call), evidence);
+        }
+        match why.performed() {
+            Performed::No => self.note_end(CallEnd::Refused, Evidence::Nothing),
+            Performed::Yes => self.note_end(CallEnd::Run, Evidence::Nothing),
+            Performed::Unknown => self.note_end(CallEnd::Run, Evidence::Silence),
+        }
+        if let Callee::Instance(instance) = &self.to
+            && let Some(locator) = self.queue.outbox.locator()
+        {
+            why = locator.explain(instance, why);
+        }
+        drop(self);
+        replier.reply(Err(why));
+    }
+}
+
+impl Drop for TrackedCall {
+    fn drop(&mut self) {
+        self.note_end(CallEnd::Run, Evidence::Silence);
+    }
+}
+
+impl fmt::Debug for TrackedCall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "TrackedCall({})", self.queue.outbox.actor)
+    }
+}
