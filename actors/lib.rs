@@ -20,18 +20,20 @@
 //! delivery/      the one way into the mailbox of an actor, through a queue for each thread
 //! link/          both ends of the links between nodes, over any socket
 //! scripts/       Interpreter: the trait behind which shipped code runs, and what the node holds for it
-//! cluster/       what a node knows of the members: events, facts, offered actors, topics and values
+//! cluster/       what a node knows of the members: events, facts, offered actors
 //! persistence/   saves the state that outlives a process
-//! wiring/        the messages between the actors, their addresses, and the state that they share
+//! wiring/        the messages between the actors, their addresses, the outboxes, and the interface of features
 //! dispatch/      the pipeline through which every call enters, the route table, and the inbox
-//! outbound/      calls on other nodes: their bounds, the choice of a member, calls on all, typed messages, bundles of rumors
+//! outbound/      calls on other nodes: their bounds, the choice of a member, calls on all, streams, bundles of rumors
 //! handle/        NodeHandle and Group: the typed Rust API
 //! local/         the node's own services: routes, comm, groups, status, gossip, membership
-//! service.rs     Service: how a service is written in Rust
-//! sharing/       Topic, Map, Counter: what the members of a group share
+//! service/       Service: how a service is written in Rust
 //! offer/         Offer, RemoteRecipient, GroupActor: the actors of an application, offered to every node
+//! placement/     a feature: keys and singletons
+//! monitors/      a feature: monitors and ties
+//! sharing/       a feature: topics, maps and counters
 //! group/         the services of each group, written with Service
-//! node/          starts a node and the supervisors of its groups, drives its lifecycle, and ends them
+//! node/          starts a node with its features and the supervisors of its groups, drives its lifecycle, and ends them
 //! page/          the page that shows a recorded run of the simulator
 //! example.rs     what the examples in the documentation have in common
 //! ```
@@ -84,11 +86,13 @@ pub mod lifecycle;
 mod limits;
 pub mod link;
 pub mod local;
+mod monitors;
 pub mod node;
 pub mod offer;
 mod outbound;
 pub mod page;
 mod persistence;
+mod placement;
 mod platform;
 pub mod prelude;
 pub mod request;
@@ -100,14 +104,14 @@ pub mod sharing;
 mod telemetry;
 mod wiring;
 
-pub use self::{
-    group::backup::check_record,
+pub use crate::{
     handle::crossing,
     limits::load,
     node::environment,
     platform::{durable, launcher, transport},
     request::{script, stub},
-    runtime::{backoff, clock, guest, task, time_limit, watch},
+    runtime::{backoff, clock, guest, task, time_limit, watch, work},
+    sharing::values::backup::check_record,
     telemetry::{meters, metrics},
 };
 

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use chinwag_protocol::sync::Mutex;
+use chinwag::actors::extension::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use crate::store::StoreError;

@@ -11,9 +11,8 @@ use std::{
 
 use chinwag::{
     AnyOffer, Builder, CallError, ErrorKind, Gid, Group, Named, NodeHandle, Offer, Part, PartReport, Phase, Progress,
-    watchable::Watchable,
+    actors::extension::watch, watchable::Watchable,
 };
-use chinwag_actors::watch;
 use tokio::time::sleep;
 
 use crate::{

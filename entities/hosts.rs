@@ -13,10 +13,9 @@ use std::{
 
 use chinwag::{
     Group, Nid, NodeAddr, NodeHandle, Provider, RemoteRecipient,
+    actors::extension::{Mutex, watch},
     protocol::routing::{hash_key, of_key},
 };
-use chinwag_actors::watch;
-use chinwag_protocol::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::wire::{Envelope, PLACE, Ping, STORE, VERSION, host_name};

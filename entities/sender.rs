@@ -9,10 +9,9 @@ use std::{
 
 use chinwag::{
     CallError, ErrorKind, Gid, Group, NodeHandle, Performed, Phase,
+    actors::extension::{Backoff, Mutex, watch},
     actors::offer::{Attempt, Numbers, OpenCall},
 };
-use chinwag_actors::{backoff::Backoff, watch};
-use chinwag_protocol::sync::Mutex;
 use tokio::{
     runtime::Handle,
     sync::oneshot,

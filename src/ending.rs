@@ -6,7 +6,10 @@ use std::{
 };
 
 use actix_web::dev::ServerHandle as HttpHandle;
-use chinwag_actors::handle::ending::{ENDING_TIME, Server};
+use chinwag_actors::{
+    handle::ending::{ENDING_TIME, Server},
+    work::Work,
+};
 use tokio::sync::{mpsc, watch};
 
 use crate::http::state::ServerState;
@@ -25,8 +28,8 @@ impl Server for Closing<'_> {
         self.0.closed.store(true, Ordering::Release);
     }
 
-    fn has_calls(&self) -> bool {
-        self.0.under_way.load(Ordering::Acquire) > 0
+    fn calls(&self) -> &Work {
+        &self.0.under_way
     }
 
     fn abandon_calls(&self) {

@@ -233,6 +233,28 @@ pub mod watchable;
 pub mod actors {
     pub use chinwag_actors::{lifecycle, load, meters, metrics, offer, service, settings, sharing, stub, transport};
 
+    /// What a library needs that adds a feature to nodes, as `chinwag-entities` does, and that runs in the simulator, too.
+    ///
+    /// Such a library builds on the handles that applications have, and on these further parts of a [`NodeHandle`](crate::NodeHandle):
+    ///
+    /// | to | use |
+    /// |---|---|
+    /// | take part in the start and the drain | [`Part`](lifecycle::Part), and [`refuses_sends`](crate::NodeHandle::refuses_sends) |
+    /// | run a task that callers wait for | [`spawn_own_task`](crate::NodeHandle::spawn_own_task) |
+    /// | let messages in a format of its own carry addresses and ties | [`reading`](crate::NodeHandle::reading), [`departing`](crate::NodeHandle::departing) |
+    /// | measure time across a sleep of the machine | [`stopwatch`](crate::NodeHandle::stopwatch) |
+    /// | serve watches over HTTP | [`Watchable`](crate::watchable::Watchable) |
+    ///
+    /// The items of this module keep a simulation repeatable, and a panic from spreading: the channel wakes its receivers in a fixed order,
+    /// and the lock is never poisoned.
+    pub mod extension {
+        pub use chinwag_actors::{backoff::Backoff, clock::Uptime, watch};
+        pub use chinwag_protocol::{
+            routing::{STEP, mix},
+            sync::{Mutex, MutexGuard},
+        };
+    }
+
     /// The handles of a node, of its groups and of their services.
     pub mod handle {
         pub use chinwag_actors::handle::{

@@ -66,7 +66,9 @@ pub trait Watchable: Send + Sync + 'static {
     }
 
     /// Begins a shared watch for a message as its client has written it. A `serde_json::Value` rounds integers beyond 64 bits.
-    #[doc(hidden)]
+    ///
+    /// # Errors
+    /// If the message is no JSON.
     fn watch_json(&self, method: &str, key: &str, message: &str) -> serde_json::Result<PollShared> {
         Ok(self.watch_shared(method, key, serde_json::from_str(message)?))
     }

@@ -1,13 +1,6 @@
 //! The calls that this node makes on the actors of other members: how many are under way, and what their times have shown.
 
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
     identity::Nid,
@@ -17,7 +10,7 @@ use chinwag_protocol::{
     value::Text,
 };
 
-use crate::runtime::work::Work;
+use crate::runtime::work::{Work, WorkToken};
 
 /// The most methods whose times are kept while nobody has their address. A guess: more than a program calls.
 const MAX_METHODS: usize = 1_024;
@@ -32,29 +25,24 @@ pub(crate) struct MethodTimes {
 /// The calls of a node on one member.
 #[derive(Default)]
 pub(crate) struct CallsOn {
-    count: AtomicUsize,
+    calls: Work,
     /// Only calls that prefer their zone note their times.
     pub silence: Mutex<Silence>,
 }
 
 impl CallsOn {
     pub(crate) fn under_way(&self) -> usize {
-        self.count.load(Ordering::Relaxed)
+        self.calls.unfinished()
     }
 
     /// Counts a call until the result is dropped.
-    pub(crate) fn count(self: &Arc<CallsOn>) -> UnderWay {
-        self.count.fetch_add(1, Ordering::Relaxed);
-        UnderWay(self.clone())
+    pub(crate) fn count(&self) -> WorkToken {
+        self.calls.begin()
     }
-}
 
-/// A call that is under way on a member.
-pub(crate) struct UnderWay(Arc<CallsOn>);
-
-impl Drop for UnderWay {
-    fn drop(&mut self) {
-        self.0.count.fetch_sub(1, Ordering::Relaxed);
+    /// Waits for a moment in which no call is under way.
+    pub(crate) async fn until_answered(&self) {
+        self.calls.until_idle().await;
     }
 }
 
@@ -75,13 +63,23 @@ impl Calls {
             return calls.clone();
         }
         // members come and go, and their counters with them
-        members.retain(|_, calls| Arc::strong_count(calls) > 1 || calls.silence.lock().is_shunned(now));
+        members.retain(|_, calls| {
+            Arc::strong_count(calls) > 1 || calls.under_way() > 0 || calls.silence.lock().is_shunned(now)
+        });
         members.entry((member, drains)).or_default().clone()
     }
 
-    /// Returns whether a call has no answer yet.
-    pub(crate) fn are_under_way(&self) -> bool {
-        self.of_program.unfinished() > 0 || self.members.lock().values().any(|calls| calls.under_way() > 0)
+    /// Waits until no call is under way.
+    pub(crate) async fn until_answered(&self) {
+        loop {
+            self.of_program.until_idle().await;
+            let busy = self.members.lock().values().find(|calls| calls.under_way() > 0).cloned();
+            match busy {
+                Some(calls) => calls.until_answered().await,
+                None if self.of_program.unfinished() == 0 => return,
+                None => {}
+            }
+        }
     }
 
     /// Returns the members that calls for any member pass over, by actor and method. `name` gives `None` for a member that is gone.

@@ -3,9 +3,7 @@
 pub(crate) mod calls;
 pub(crate) mod events;
 pub(crate) mod facts;
-pub(crate) mod hub;
 pub(crate) mod listing;
-pub(crate) mod monitors;
 pub(crate) mod numbers;
 pub(crate) mod offered;
 pub(crate) mod offers;

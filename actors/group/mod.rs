@@ -2,22 +2,18 @@
 //!
 //! Each is a [`Service`](crate::service::Service) definition. The supervisor of each group starts its own instances.
 
-pub(crate) mod backup;
 pub(crate) mod comm;
 mod editing;
 pub(crate) mod gossip;
 pub(crate) mod groups;
-mod held;
 mod locating;
 pub(crate) mod routes;
 pub(crate) mod status;
 pub(crate) mod timers;
-mod topics;
-mod values;
 
 use std::{fmt, sync::Arc};
 
-use crate::service::AnyService;
+use crate::{service::AnyService, sharing};
 
 /// The definitions of the services that every group of a node has. A clone shares them, so that many nodes of one process need
 /// them once.
@@ -37,7 +33,7 @@ impl GroupServices {
         let built_in = [comm::service(), gossip::service(), groups::service(), routes::service(), status::service()];
         let definitions: Arc<[AnyService]> = built_in.into_iter().chain(distributed).collect();
         let names = definitions.iter().map(|service| (service.name().to_owned(), service.methods())).collect();
-        GroupServices { definitions, fallbacks: [topics::service(), values::maps(), values::counters()].into(), names }
+        GroupServices { definitions, fallbacks: sharing::services().into(), names }
     }
 }
 

@@ -15,14 +15,13 @@ use chinwag_protocol::{
 };
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::held::Held;
 use crate::{
     lifecycle::{Part, Phase, Progress},
     limits::limiter::Limiter,
     persistence::timers::PermanentTimers,
     request::{options, stub, value},
     scripts::keep,
-    service::Scope,
+    service::{Scope, held::Held},
     settings::defaults,
     wiring::{
         caller::Caller,
@@ -170,8 +169,8 @@ impl GroupTimers {
 
 /// Waits until the permanent timers are on the disk, if the node has one.
 async fn save(wiring: &NodeWiring) -> Result<(), CallError> {
-    wiring.hubs.touch();
-    if wiring.hubs.unsaved.is_none() || wiring.actors.lifecycle.deliver(SaveChanges).await.unwrap_or(false) {
+    wiring.hubs().touch();
+    if wiring.hubs().unsaved.is_none() || wiring.actors.lifecycle.deliver(SaveChanges).await.unwrap_or(false) {
         return Ok(());
     }
     Err(CallError::other("the timers have changed, but are not saved until this node can write to its disk again")
@@ -203,7 +202,7 @@ impl Part for TimersPart {
     async fn hand_over(&self, _: &Progress) -> Result<(), CallError> {
         let timers = PermanentTimers::of(&self.0.extensions).all();
         // a node that leaves its cluster runs on
-        if timers.is_empty() || self.0.hubs.unsaved.is_some() || self.0.stage.phase() == Phase::Left {
+        if timers.is_empty() || self.0.hubs().unsaved.is_some() || self.0.stage.phase() == Phase::Left {
             return Ok(());
         }
         let names = Vec::from_iter(timers.keys().map(|(gid, name)| format!("{name} of {gid}")));

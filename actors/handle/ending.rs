@@ -14,6 +14,7 @@ use chinwag_protocol::lifecycle::{FAREWELL_TIME, STOP_TIME};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::NodeHandle;
+use crate::runtime::work::Work;
 
 /// How long a node that stops takes at most to say farewell and to let the calls under way finish.
 pub const CALLS_TIME: Duration = Duration::from_millis(1_500);
@@ -24,8 +25,7 @@ const SAVING_TIME: Duration = Duration::from_millis(6_500);
 /// How long it takes at most in all.
 pub const ENDING_TIME: Duration = CALLS_TIME.saturating_add(SAVING_TIME);
 
-/// How often the server is asked whether its calls have finished, and how long it then gets to write the last answers.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// How long the server gets to write the last answers once its calls have finished.
 const FLUSH_TIME: Duration = Duration::from_millis(20);
 
 /// What takes the calls of a node from outside.
@@ -33,8 +33,8 @@ pub trait Server {
     /// Refuses every further request, also those of gossip and membership.
     fn close(&self) -> impl Future<Output = ()>;
 
-    /// Returns whether a call has no answer yet.
-    fn has_calls(&self) -> bool;
+    /// Returns the count of the calls that have no answer yet.
+    fn calls(&self) -> &Work;
 
     /// Ends what is still open, because the calls have had their time.
     fn abandon_calls(&self) {}
@@ -49,9 +49,7 @@ impl NodeHandle {
         let has_left = timeout(STOP_TIME + FAREWELL_TIME, self.farewell()).await.unwrap_or(true);
         server.close().await;
         let answered = async {
-            while server.has_calls() {
-                sleep(POLL_INTERVAL).await;
-            }
+            server.calls().until_idle().await;
             sleep(FLUSH_TIME).await;
         };
         let _ = timeout_at(end_of_calls, answered).await;

@@ -497,7 +497,7 @@ impl NodeHandle {
     /// # Errors
     /// As `scripts_idle`.
     pub async fn scripts_done(&self) -> Result<Option<CallError>, CallError> {
-        let mut followers = self.wiring().hubs.followers.subscribe();
+        let mut followers = self.wiring().event_followers.subscribe();
         loop {
             let uncaught = self.scripts_idle().await?;
             if uncaught.is_some() || *followers.borrow() == 0 {

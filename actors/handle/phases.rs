@@ -45,7 +45,8 @@ impl NodeHandle {
     pub async fn ready(&self) -> Result<(), CallError> {
         self.reaches_phase_ready().await?;
         let wiring = self.wiring();
-        let unsure = wiring.hubs.unsure_until.saturating_sub(wiring.time.uptime.read());
+        let ready_at = wiring.features.iter().map(|feature| feature.ready_at()).max().unwrap_or_default();
+        let unsure = ready_at.saturating_sub(wiring.time.uptime.read());
         if !unsure.is_zero() {
             wiring.wait_until(wiring.time.clock.after(unsure), std::future::pending()).await?;
         }
@@ -129,7 +130,9 @@ impl NodeHandle {
     }
 
     /// Runs a task that callers wait for on the node's thread. The simulator drops it when it kills the node, which ends their wait.
-    #[doc(hidden)]
+    ///
+    /// # Errors
+    /// As [`spawn_task`](Self::spawn_task).
     pub fn spawn_own_task(&self, task: impl Future<Output = ()> + Send + 'static) -> Result<(), CallError> {
         self.spawn_marked(Box::pin(task), |task| task)
     }

@@ -113,7 +113,6 @@ impl NodeHandle {
     }
 
     /// Returns whether the node also refuses the calls of its own program. One that drains takes them while its handlers have work.
-    #[doc(hidden)]
     pub fn refuses_sends(&self) -> bool {
         let stage = &self.wiring().stage;
         stage.refuses_sends() && !stage.takes_last_words()
@@ -137,13 +136,11 @@ impl NodeHandle {
     }
 
     /// Runs code that reads a value. The addresses in that value make their calls from this node.
-    #[doc(hidden)]
     pub fn reading<T>(&self, read: impl FnOnce() -> T) -> T {
         crate::wiring::reading::reading(self.caller(), read)
     }
 
     /// Runs code that serializes a message or an answer. The ends of ties in it travel along.
-    #[doc(hidden)]
     pub fn departing<T>(write: impl FnOnce() -> T) -> T {
         crate::runtime::departure::departing(write)
     }

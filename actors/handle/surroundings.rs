@@ -51,7 +51,6 @@ impl NodeHandle {
     }
 
     /// Begins to measure real time, with the sleep of this node's machine.
-    #[doc(hidden)]
     pub fn stopwatch(&self) -> Uptime {
         self.wiring().time.uptime.restarted()
     }

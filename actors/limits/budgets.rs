@@ -88,7 +88,18 @@ impl Budgets {
 
     /// Whether messages of the inbox wait for their handlers, or are with them.
     pub(crate) fn has_messages_in_inbox(&self) -> bool {
-        [&self.messages, &self.message_bytes, &self.performing].into_iter().any(|limiter| limiter.held() > 0)
+        self.busy_part_of_inbox().is_some()
+    }
+
+    /// Waits until that is no longer so.
+    pub(crate) async fn until_inbox_is_empty(&self) {
+        while let Some(busy) = self.busy_part_of_inbox() {
+            busy.until_empty().await;
+        }
+    }
+
+    fn busy_part_of_inbox(&self) -> Option<&Limiter> {
+        [&self.messages, &self.message_bytes, &self.performing].into_iter().find(|limiter| limiter.held() > 0)
     }
 
     /// Returns how full the limiters are.

@@ -15,34 +15,38 @@ use std::{rc::Rc, sync::Arc, time::Duration};
 use bytes::Bytes;
 use chinwag_protocol::{
     call::{Call, CallError},
-    envelope,
     identity::NodeAddr,
     packed::Packed,
 };
-use tokio::task::yield_now;
 
 use super::{
     drains,
     posts::Posts,
     relay::{self, Relay},
-    sharing::{self, Sharing},
 };
 use crate::{
     dispatch::inbox::Inbox,
-    outbound::{keys, peer_calls::PeerCalls},
+    outbound::peer_calls::PeerCalls,
     request::{Invoke, Request, Response, arguments::message_and_remote, value},
-    wiring::{caller::Caller, node_wiring::NodeWiring, state::NodeState},
+    wiring::{caller::Caller, features::Features, node_wiring::NodeWiring, state::NodeState},
 };
 
-/// The methods that peers can call.
-pub(crate) const METHODS: [&str; 11] =
-    ["compare", "deliver", "down", "drain", "feed", "keys", "merge", "monitor", "post", "relay", "send"];
+/// The methods that peers can call, without those of features.
+const OWN_METHODS: [&str; 5] = ["deliver", "drain", "post", "relay", "send"];
+
+/// Returns all methods of a node's service.
+pub(crate) fn methods(features: &Features<NodeWiring>) -> Vec<&'static str> {
+    let mut methods = Vec::from_iter(features.iter().flat_map(|feature| feature.methods()).copied().chain(OWN_METHODS));
+    methods.sort_unstable();
+    methods
+}
 
 struct CommService {
     peer_calls: Rc<PeerCalls>,
     posts: Rc<Posts>,
     relay: Relay,
-    sharing: Sharing,
+    state: Rc<NodeState>,
+    wiring: Arc<NodeWiring>,
 }
 
 /// Returns the service.
@@ -52,80 +56,47 @@ pub(crate) fn service(
     peer_calls: Rc<PeerCalls>,
     inbox: Rc<Inbox>,
 ) -> Rc<dyn Invoke> {
-    let sharing = Sharing { state: state.clone(), wiring };
-    Rc::new(CommService { peer_calls, sharing, relay: Relay::default(), posts: Rc::new(Posts { state, inbox }) })
+    let posts = Rc::new(Posts { state: state.clone(), inbox });
+    Rc::new(CommService { peer_calls, posts, relay: Relay::default(), state, wiring })
 }
 
 impl Invoke for CommService {
     fn invoke(&self, request: Request) -> Response {
         let blob = || request.call.arguments.first().and_then(Packed::blob_of_value);
-        if sharing::METHODS.contains(&request.call.method.as_str()) {
-            return Response::Now(
-                self.sharing.answer(&request.call.method, &blob().unwrap_or_default()).and_then(value),
-            );
+        if let Some(answer) = self.answer_member(&request, blob) {
+            return answer.map(|answer| value(answer?));
         }
-        if request.call.method == "drain" {
-            return Response::Later(Box::pin(drains::acknowledge(
-                self.sharing.wiring.clone(),
-                blob().unwrap_or_default(),
-            )));
-        }
-        if request.call.method == "keys" {
-            let answering = answer_about_keys(self.sharing.wiring.clone(), blob().unwrap_or_default());
-            return Response::Later(Box::pin(async move { value(answering.await?) }));
-        }
-        if matches!(request.call.method.as_str(), "relay" | "deliver") {
-            let caller = Caller::new(self.sharing.wiring.clone()).on_behalf_of(request.origin());
-            return Response::Later(match request.call.method.as_str() {
-                "relay" => Box::pin(self.relay.clone().answer(caller, request.call.arguments)),
-                _ => Box::pin(relay::deliver(caller, request.call.arguments)),
-            });
-        }
-        if request.call.method == "post" {
-            let blob = blob();
-            return self.receive_post(request, blob).map(|answer| value(answer?));
-        }
-        let sent = read_send(&request, self.sharing.state.settings.longest_deadline)
-            .map(|(to, call)| self.peer_calls.send(&to, call));
-        match sent {
-            Ok(reply) => Response::Later(reply),
-            Err(why) => Response::Now(Err(why)),
+        let caller = || Caller::new(self.wiring.clone()).on_behalf_of(request.origin());
+        match request.call.method.as_str() {
+            "drain" => Response::Later(Box::pin(drains::acknowledge(self.wiring.clone(), blob().unwrap_or_default()))),
+            "relay" => Response::Later(Box::pin(self.relay.clone().answer(caller(), request.call.arguments))),
+            "deliver" => Response::Later(Box::pin(relay::deliver(caller(), request.call.arguments))),
+            _ => match read_send(&request, self.state.settings.longest_deadline) {
+                Ok((to, call)) => Response::Later(self.peer_calls.send(&to, call)),
+                Err(why) => Response::Now(Err(why)),
+            },
         }
     }
 
     fn invoke_packed(&self, request: Request, message: Packed) -> Response<Packed> {
-        if sharing::METHODS.contains(&request.call.method.as_str()) {
-            let answer = self.sharing.answer(&request.call.method, &message.as_blob().unwrap_or_default());
-            let answer = answer.and_then(|answer| Packed::of_result(&answer));
-            if request.call.method != "feed" {
-                return Response::Now(answer);
-            }
-            // the subscribers on this thread get their messages before the answer is written
-            return Response::Later(Box::pin(async move {
-                yield_now().await;
-                answer
-            }));
+        match self.answer_member(&request, || message.as_blob()) {
+            Some(answer) => answer.map(|answer| Packed::of_result(&answer?)),
+            None => request.with_value(&message, |request| self.invoke(request)),
         }
-        if request.call.method == "keys" {
-            let answering = answer_about_keys(self.sharing.wiring.clone(), message.as_blob().unwrap_or_default());
-            return Response::Later(Box::pin(async move { Packed::of_result(&answering.await?) }));
-        }
-        if request.call.method != "post" {
-            return request.with_value(&message, |request| self.invoke(request));
-        }
-        self.receive_post(request, message.as_blob()).map(|answer| Packed::of_result(&answer?))
     }
 }
 
 impl CommService {
-    fn receive_post(&self, request: Request, blob: Option<Bytes>) -> Response<String> {
-        self.posts.receive(request.call.context, blob).unwrap_or_else(|why| Response::Now(Err(why)))
+    /// Answers a post or the request of a feature, whose bytes `blob` returns. Returns `None` for any other method.
+    fn answer_member(&self, request: &Request, blob: impl FnOnce() -> Option<Bytes>) -> Option<Response<String>> {
+        let method = request.call.method.as_str();
+        if method == "post" {
+            let received = self.posts.receive(request.call.context.clone(), blob());
+            return Some(received.unwrap_or_else(|why| Response::Now(Err(why))));
+        }
+        let feature = self.wiring.features.iter().find(|feature| feature.methods().contains(&method))?;
+        Some(feature.answer(&self.state, &self.wiring, method, blob().unwrap_or_default()))
     }
-}
-
-async fn answer_about_keys(wiring: Arc<NodeWiring>, request: Bytes) -> Result<String, CallError> {
-    let (gid, from, batch) = envelope::open(&request)?;
-    Ok(envelope::write_answer(&keys::answer(&wiring, &gid, from, batch).await?))
 }
 
 /// Reads the arguments of `comm.send(args, remote)`.

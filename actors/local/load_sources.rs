@@ -78,7 +78,6 @@ impl LoadSources {
         for (name, fill) in self.table.borrow().load() {
             put(name, fill);
         }
-        put("monitors", self.wiring.monitors.fill());
         for (gid, group) in self.gossip.groups().iter() {
             let members = state.groups.borrow().get(gid).map_or(0, |members| members.len());
             for (name, fill) in group.load(members) {
@@ -102,7 +101,7 @@ impl LoadSources {
             .fills()
             .into_iter()
             .chain(self.wiring.budgets.load())
-            .chain(self.wiring.hubs.fills())
+            .chain(self.wiring.features.iter().flat_map(|feature| feature.load()))
         {
             put(name, fill);
         }

@@ -12,24 +12,24 @@ use serde::Serialize;
 
 use super::{gossip::Heard, load_sources::LoadSources};
 use crate::{
-    cluster::{facts::KnownFacts, hub::Hubs, listing::status_name},
+    cluster::{facts::KnownFacts, listing::status_name},
     dispatch::table::Table,
     request::value,
-    telemetry::metrics::{Metrics, SlowInTopic, WaitingLine},
+    telemetry::metrics::{Metrics, WaitingLine},
     wiring::state::NodeState,
 };
 
 /// The most offers in one answer, so that the answer of a node of a large cluster can be written. A guess.
 const MAX_OFFERS: usize = 4_096;
 
-/// The most slow subscribers, and the most waiting lines, in one answer.
+/// The most waiting lines in one answer.
 const MAX_SLOW: usize = 100;
 
 /// From how many seconds on a line that waits is listed.
 const LONG_WAIT: u64 = 10;
 
 /// Writes figures as an answer.
-pub(super) fn written(figures: &impl Serialize) -> Reply {
+pub(crate) fn written(figures: &impl Serialize) -> Reply {
     value(Value::from_serialize(figures).map_err(|why| CallError::other(why.to_string()))?)
 }
 
@@ -57,7 +57,7 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         troubles.extend(report.trouble.map(|what| (part, what)));
     }
     let (load, not_limits) = sources.read();
-    Metrics {
+    let mut metrics = Metrics {
         started: state.started_at.as_millis() as u64,
         phase: sources.wiring.stage.phase(),
         calls: state.meters.read(),
@@ -65,9 +65,9 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         requests: state.meters.requests(),
         message_failures: sources.wiring.reports.failures(),
         zone_bytes: sources.wiring.traffic.zone_meter.read(),
-        topics: sources.wiring.hubs.topic_figures(),
-        values: sources.wiring.hubs.value_figures(),
-        slow_subscribers: slow_subscribers(&sources.wiring.hubs),
+        topics: BTreeMap::new(),
+        values: BTreeMap::new(),
+        slow_subscribers: Vec::new(),
         waiting_lines: waiting_lines(state, sources),
         refusing: sources.wiring.reports.refusing(),
         ejected: sources.wiring.traffic.calls.ejected(state.now(), |member| {
@@ -85,7 +85,11 @@ pub(super) fn metrics(state: &NodeState, sources: &LoadSources) -> Metrics {
         not_limits,
         heap_total: heap.map(|heap| heap.total),
         heap_used: heap.map(|heap| heap.used),
+    };
+    for feature in sources.wiring.features.iter() {
+        feature.add_figures(&mut metrics);
     }
+    metrics
 }
 
 fn waiting_lines(state: &NodeState, sources: &LoadSources) -> Vec<WaitingLine> {
@@ -97,21 +101,6 @@ fn waiting_lines(state: &NodeState, sources: &LoadSources) -> Vec<WaitingLine> {
     let of_groups = groups.iter().flat_map(|(gid, group)| group.waiting(gid, state.now()));
     let all = inbox.iter().flat_map(|inbox| inbox.waiting()).chain(of_outboxes).chain(of_groups);
     all.filter(|line| line.seconds >= LONG_WAIT).take(MAX_SLOW).collect()
-}
-
-fn slow_subscribers(hubs: &Hubs) -> Vec<SlowInTopic> {
-    let mut all = Vec::new();
-    for hub in hubs.topics.all() {
-        let now = hub.now();
-        let left = MAX_SLOW - all.len();
-        let describe = |(topic, subscriber): (&Text, _)| SlowInTopic {
-            gid: hub.gid.to_string(),
-            topic: topic.to_string(),
-            subscriber,
-        };
-        hub.with(|topics| all.extend(topics.slow(now).take(left).map(describe)));
-    }
-    all
 }
 
 /// The groups that the node knows, each with the number of its members.

@@ -41,11 +41,10 @@ use tokio::{
 
 use super::{
     load_sources::{LoadSources, calls},
-    names, overview,
+    overview,
 };
 use crate::{
     limits::{limiter::Permit, load::Load},
-    outbound::hubs::parts::ValuesPart,
     platform::launcher::{Heap, Launched},
     request::{ReplyFuture, Request, Response, stub, value},
     runtime::errors::unknown_method,
@@ -53,6 +52,7 @@ use crate::{
     wiring::{
         addresses::Addresses,
         caller::Caller,
+        features::StatusQuestion,
         messages::{AddCallback, Advance, CallbackFuture, Greet, Lasting, Meet, Stop},
         stage::Stage,
         state::NodeState,
@@ -77,6 +77,14 @@ pub(crate) struct Status {
 impl Status {
     pub(crate) fn new(state: Rc<NodeState>, caller: Caller, load_sources: Rc<LoadSources>) -> Status {
         Status { state, caller, load_sources, booting: Rc::new(Semaphore::new(MAX_BOOTING_NODES)) }
+    }
+
+    /// Lets a feature answer `status.get`, if the key is one of its own and not one of the node's configuration.
+    fn ask_features(&self, key: &Value, argument: Option<&Value>, request: &Request) -> Option<ReplyFuture> {
+        let key = key.as_str().filter(|key| self.state.me.extra(key).is_none())?;
+        let question = StatusQuestion { key, argument, origin: &request.origin() };
+        let wiring = self.caller.wiring();
+        wiring.features.iter().find_map(|feature| feature.status(&self.state, wiring, question))
     }
 
     fn get(&self, key: &Value, argument: Option<&Value>) -> Reply {
@@ -138,7 +146,7 @@ impl Status {
         let machine = self.caller.wiring().stage.borrow();
         let waits_for: Object = machine.waits_for().collect();
         let Settings { drain_delay, mut drain_timeout, longest_drain, .. } = self.state.settings;
-        if self.caller.wiring().keys.hosts_any() {
+        if self.caller.wiring().features.iter().any(|feature| feature.prolongs_drain()) {
             drain_timeout = drain_timeout.max(longest_drain);
         }
         let delay = (!drain_delay.is_zero()).then_some(("drainDelay", drain_delay));
@@ -307,20 +315,9 @@ impl Handler<Request> for Status {
                 let arguments = &request.call.arguments;
                 let key = arguments.first().unwrap_or(&Value::Undefined);
                 let argument = arguments.get(1);
-                let caller = || self.caller.on_behalf_of(request.origin());
-                let page = || argument.cloned().unwrap_or_default();
-                match key.as_str().filter(|key| self.state.me.extra(key).is_none()) {
-                    Some("topics") => Response::Later(Box::pin(names::topics(caller(), page()))),
-                    Some("values") => Response::Later(Box::pin(names::values(caller(), page()))),
-                    Some("lastCopies") => {
-                        let values = ValuesPart { state: self.state.clone(), wiring: self.caller.wiring().clone() };
-                        Response::Later(Box::pin(async move {
-                            value(Vec::from_iter(
-                                values.last_copies().await.iter().map(|gid| Value::from(gid.as_str())),
-                            ))
-                        }))
-                    }
-                    _ => Response::Now(self.get(key, argument)),
+                match self.ask_features(key, argument, &request) {
+                    Some(reply) => Response::Later(reply),
+                    None => Response::Now(self.get(key, argument)),
                 }
             }
             "spawn" => Response::Later(self.spawn(request)),

@@ -48,9 +48,6 @@ const MAX_CONCURRENT_CALLS: usize = 128;
 const ANSWER_TIME: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How often the node looks at its inbox, and at the calls that any thread of its program can have made.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
-
 /// How long the node still takes sends after the last answer of a handler, which may have left work to a future or to a plain address of
 /// actix. The node sees neither. A guess.
 const LINGERING: Duration = Duration::from_millis(100);
@@ -115,9 +112,7 @@ pub(super) async fn finish_calls(
         let answered = answered.map(|()| waits_for(HANDLERS.to_owned()));
         join(answered, finish_work(state, wiring)).await;
         waits_for("the answers to the calls that this program has made".to_owned());
-        while wiring.traffic.calls.are_under_way() {
-            state.clock.sleep(POLL_INTERVAL).await;
-        }
+        wiring.traffic.calls.until_answered().await;
         waits_for("calls under way, and one-way messages to other nodes".to_owned());
         let limiters = || state.admission.limiters().into_iter().chain([&state.budgets.posted]);
         while let Some(busy) = limiters().find(|limiter| limiter.held() > 0) {
@@ -181,13 +176,11 @@ async fn finish_work(state: &NodeState, NodeWiring { stage, time, .. }: &NodeWir
 /// Waits for a moment in which no handler has work.
 async fn until_idle(state: &NodeState, stage: &Stage) {
     loop {
+        state.budgets.until_inbox_is_empty().await;
+        stage.residents.work.until_idle().await;
         if !state.budgets.has_messages_in_inbox() {
-            stage.residents.work.until_idle().await;
-            if !state.budgets.has_messages_in_inbox() {
-                return;
-            }
+            return;
         }
-        state.clock.sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -122,9 +122,9 @@ impl Handler<Reconcile> for Lifecycle {
             });
         }
         let wiring = self.node.caller().wiring();
-        wiring.hubs.note_whole(&gid, None);
+        wiring.hubs().note_whole(&gid, None);
         if PermanentTimers::of(&wiring.extensions).remove(&gid, None) {
-            wiring.hubs.touch();
+            wiring.hubs().touch();
         }
         let supervisor = self.running.borrow_mut().groups.remove(&gid);
         if let Some(supervisor) = supervisor {

@@ -35,13 +35,17 @@ use chinwag_protocol::{
 };
 use tokio::time::Instant;
 
+use self::{
+    environment::{Environment, NewPart, OnLost},
+    lifecycle::{Lifecycle, RunningActors},
+    phases::{EndGuard, Phases},
+    remembering::{Restored, keep_saving, put_again, restore},
+};
 use crate::{
-    cluster::zone_meter::ZoneMeter,
     cluster::{
         facts::{Facts, tag_key},
-        hub::Hubs,
-        monitors::Monitors,
         offers::Offers,
+        zone_meter::ZoneMeter,
     },
     delivery::Queues,
     dispatch::{inbox::Inbox, pipeline::Pipeline, table::Table},
@@ -57,24 +61,15 @@ use crate::{
         routes::{self, RouteMethods, Routes, Starters, TableGuard},
         status::{self, Status},
     },
-    node::{
-        environment::{Environment, NewPart, OnLost},
-        lifecycle::{Lifecycle, RunningActors},
-        phases::{EndGuard, Phases},
-        remembering::{Restored, keep_saving, put_again, restore},
-    },
-    offer::{ResidentsPart, SingletonsPart},
+    monitors::state::Monitors,
+    offer::ResidentsPart,
     outbound::{
-        attempts::call_one_member,
-        hubs::{
-            self,
-            parts::{TopicsPart, ValuesPart},
-        },
         peer_calls::{Comm, PeerCalls},
         streams::TaskStarter,
         threads::CommHere,
     },
     persistence::timers::PermanentTimers,
+    placement::{keys::plain_calls::call_key_or_member, singletons::part::SingletonsPart, state::Placement},
     request::{Invoke, Request, Response},
     runtime::{
         clock::{Uptime, WallClock},
@@ -87,12 +82,17 @@ use crate::{
     },
     service::Scope,
     settings::Seed,
+    sharing::{
+        hub::Hubs,
+        parts::{TopicsPart, ValuesPart},
+        values,
+    },
     telemetry::reports::Reports,
     wiring::{
         addresses::{Addresses, MembershipAddress, RoutesAddress},
         caller::Caller,
+        features::Features,
         group_changes::GroupChanges,
-        keys::Keys,
         messages::StartService,
         node_clock::NodeClock,
         node_time::NodeTime,
@@ -235,9 +235,8 @@ pub fn start(environment: Environment) -> NodeHandle {
         },
         offers: offers.publish(),
         queues: Arc::new(Queues::new(reports.clone())),
-        hubs: Arc::new(hubs(&state, environment.has_lasting_address)),
-        monitors: Monitors::new(state.incarnation),
-        keys: Keys::default(),
+        features: features(&state, environment.has_lasting_address),
+        event_followers: Default::default(),
         budgets: state.budgets.clone(),
         reports,
         posted: PostQueue::default(),
@@ -264,7 +263,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         caller.clone(),
         table.publish(),
         Box::new(move |name| interpreter.as_ref()?.take_lost(name)),
-        |caller, call, unknown| Box::pin(call_one_member(caller, call, unknown)),
+        |caller, call, unknown| Box::pin(call_key_or_member(caller, call, unknown)),
     ));
     let inbox = Rc::new(Inbox::new(pipeline.clone()));
     let peer_calls = Rc::new(PeerCalls::new(state.transport.clone(), caller.clone()));
@@ -299,7 +298,11 @@ pub fn start(environment: Environment) -> NodeHandle {
     let add = |name: &str, names: &[&str], service| methods.add_built_in(name, names, service);
     add("routes", &routes::METHODS, Rc::new(methods.clone()));
     add("groups", &groups::METHODS, through_mailbox(&groups, start_groups));
-    add("comm", &comm::METHODS, comm::service(state.clone(), wiring.clone(), peer_calls, inbox.clone()));
+    add(
+        "comm",
+        &comm::methods(&wiring.features),
+        comm::service(state.clone(), wiring.clone(), peer_calls, inbox.clone()),
+    );
     add("status", &status::METHODS, through_mailbox(&status, start_status));
     // the pipeline passes the requests of peers on before it looks into the table, so this route only lists the methods
     let mut gossip_methods = gossip::METHODS.to_vec();
@@ -319,7 +322,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         (SingletonsPart::NAME.into(), Rc::new(SingletonsPart(wiring.clone()))),
         (ResidentsPart::NAME.into(), Rc::new(ResidentsPart::new(wiring.clone()))),
         (TimersPart::NAME.into(), Rc::new(TimersPart(wiring.clone()))),
-        ("topics".into(), Rc::new(TopicsPart { hubs: wiring.hubs.clone(), stage: wiring.stage.clone() })),
+        ("topics".into(), Rc::new(TopicsPart { hubs: wiring.hubs().clone(), stage: wiring.stage.clone() })),
         ("values".into(), Rc::new(ValuesPart { state: state.clone(), wiring: wiring.clone() })),
     ];
     let phases = Phases::new(
@@ -417,10 +420,10 @@ pub fn start(environment: Environment) -> NodeHandle {
     lifecycle.start(make_lifecycle);
     let former = state.returning.iter().flat_map(|returning| returning.groups.iter().cloned().chain([Gid::all()]));
     for gid in former.chain(values.keys().cloned()) {
-        caller.wiring().hubs.note_whole(&gid, Some(false));
+        caller.wiring().hubs().note_whole(&gid, Some(false));
     }
     for (gid, saved) in values {
-        let hub = hubs::values::hub(caller.wiring(), &gid, saved);
+        let hub = values::task::hub(caller.wiring(), &gid, saved);
         if let Some(eras) = eras.get(&gid) {
             hub.with(|values| values.replica.restore_eras(eras));
         }
@@ -460,6 +463,15 @@ impl Drop for LastMembers {
             on_lost(members);
         }
     }
+}
+
+/// Returns the features of a node.
+fn features(state: &NodeState, has_lasting_address: bool) -> Features<NodeWiring> {
+    Features(vec![
+        Box::new(Arc::new(hubs(state, has_lasting_address))),
+        Box::new(Monitors::new(state.incarnation)),
+        Box::new(Placement::default()),
+    ])
 }
 
 fn hubs(state: &NodeState, has_lasting_address: bool) -> Hubs {
@@ -536,12 +548,20 @@ mod tests {
     use chinwag_protocol::call::{Call, PROTOCOL_METHODS};
 
     use super::*;
+    use crate::settings::Settings;
 
     #[test]
     fn calls_of_built_in_methods_are_protocol_or_repeatable_as_declared() {
         let protocol: Vec<&str> = [&gossip::METHODS[..], &membership::wire::METHODS].concat();
         let services: [(&str, &[&str]); 6] = [
-            ("comm", &comm::METHODS),
+            (
+                "comm",
+                &comm::methods(&Features(vec![
+                    Box::new(Placement::default()),
+                    Box::new(Monitors::new(0)),
+                    Box::new(Arc::new(Hubs::new(&Settings::default(), 0, false))),
+                ])),
+            ),
             ("gossip", &protocol),
             ("groups", &groups::METHODS),
             ("membership", &membership::METHODS),

@@ -27,7 +27,7 @@ use crate::{
         Progress,
         part::{AnyPart, GuestPart, Parts},
     },
-    offer::KEYS_PART_PREFIX,
+    placement::keys::KEYS_PART_PREFIX,
     request::{Invoke, Request, Response},
     runtime::{clock::Clock, errors::stopping, owner::Owner, task::spawn},
     wiring::{messages::Stop, node_wiring::NodeWiring, stage::Stage, state::NodeState},
@@ -276,7 +276,7 @@ impl Phases {
         for (part, kept) in self.wiring.stage.borrow().kept() {
             log::warn!(target: "chinwag::node", "this node goes without having handed over everything; {part}: {kept}");
         }
-        self.wiring.hubs.note_absence();
+        self.wiring.hubs().note_absence();
         if self.wiring.stage.phase() == Phase::Draining {
             let stopping = self.wiring.actors.lifecycle.deliver(Stop);
             // an error means that the node has ended

@@ -140,7 +140,7 @@ pub(super) fn keep_saving(
     let timers = PermanentTimers::of(&wiring.extensions);
     saving.collect_with(move |recorder, is_frozen| {
         timers.record(recorder);
-        for hub in wiring.hubs.values.all() {
+        for hub in wiring.hubs().values.all() {
             hub.with(|values| recorder.values(&hub.gid, &mut values.replica));
         }
         let Some(state) = weak.upgrade() else { return };
@@ -178,7 +178,7 @@ pub(super) fn keep_saving(
                 biased;
                 Ok(()) = facts.changed() => {}
                 Ok(()) = groups.changed() => {}
-                Some(()) = OptionFuture::from(wiring.hubs.unsaved.as_ref().map(Notify::notified)) => {}
+                Some(()) = OptionFuture::from(wiring.hubs().unsaved.as_ref().map(Notify::notified)) => {}
                 else => pending().await,
             }
         };

@@ -88,7 +88,7 @@ use crate::handle::NodeHandle;
 ///   limit.
 ///
 /// Nodes of the JavaScript reference get these messages one after the other, as calls with a deadline of 60 s.
-pub struct RemoteRecipient<M: RemoteMessage>(pub(super) Endpoint, PhantomData<fn(M) -> M>);
+pub struct RemoteRecipient<M: RemoteMessage>(pub(crate) Endpoint, PhantomData<fn(M) -> M>);
 
 impl<M: RemoteMessage> Clone for RemoteRecipient<M> {
     fn clone(&self) -> RemoteRecipient<M> {

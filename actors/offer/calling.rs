@@ -17,6 +17,7 @@ use tokio::{runtime::Handle, sync::oneshot, time::Instant};
 use super::{
     endpoint::{Destination, Endpoint},
     method::LocalAddress,
+    packing,
     receiver::RemoteMessage,
 };
 use crate::{
@@ -24,7 +25,6 @@ use crate::{
     handle::NodeHandle,
     outbound::streams,
     runtime::{
-        departure::departing,
         errors::{crashed, deadline_exceeded, has_stopped},
         time_limit::{LazyTimer, TimeLimit},
         work::WorkToken,
@@ -94,7 +94,7 @@ impl Endpoint {
                 };
                 return Ok(Calling::Here(sent.ok_or_else(|| has_stopped(&self.to))?, wait));
             }
-            payload.packed = Some(departing(|| Packed::new(&message)).map_err(|why| self.to.unwritable(why))?);
+            payload.packed = Some(packing::pack(&message).map_err(|why| self.to.unwritable(why))?);
         }
         self.send_packed(caller, &mut payload.packed, payload.is_kept).map(Calling::Packed)
     }

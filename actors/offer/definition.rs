@@ -264,7 +264,7 @@ impl<I: Instance> Offer<I> {
     }
 
     /// Creates the methods of an actor that runs in a scope.
-    pub(super) fn methods_in(&self, scope: &Scope) -> Vec<Method> {
+    pub(crate) fn methods_in(&self, scope: &Scope) -> Vec<Method> {
         self.methods.iter().map(|(name, make)| make(scope, name)).collect()
     }
 
@@ -376,7 +376,7 @@ impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
     }
 
     /// Replaces the constructor, and lets `last_look` see an instance that has finished its mailbox.
-    pub(super) fn with_last_look(
+    pub(crate) fn with_last_look(
         mut self,
         make: impl Fn(&Scope) -> A + Send + Sync + 'static,
         last_look: LastLook<A>,
@@ -389,7 +389,6 @@ impl<A: Actor<Context = actix::Context<A>>> Offer<Created<A>> {
     }
 
     /// Makes a withdrawal end the actor at once, because another one may take over its work.
-    #[doc(hidden)]
     pub fn ending_at_once(mut self) -> Offer<Created<A>> {
         self.supervision.ends_at_once = true;
         self
@@ -524,7 +523,7 @@ impl AnyOffer {
     }
 
     /// Checks what does not depend on the node.
-    pub(super) fn check(&self) -> Result<(), CallError> {
+    pub(crate) fn check(&self) -> Result<(), CallError> {
         if self.methods.is_empty() {
             let why = format!("the offer of {} names no message; add one with `handles`", self.name);
             return Err(CallError::new(ErrorKind::BadArgument, why));
@@ -533,7 +532,7 @@ impl AnyOffer {
     }
 
     /// Checks the names of the actor and of its methods. An actor can have no methods.
-    pub(super) fn check_names(&self) -> Result<(), CallError> {
+    pub(crate) fn check_names(&self) -> Result<(), CallError> {
         let rejected = |why: String| Err(CallError::new(ErrorKind::BadArgument, why));
         let name = &self.name;
         if !is_path_segment(name) || name.contains('@') {
@@ -551,11 +550,11 @@ impl AnyOffer {
     }
 
     /// The name of the actor among the node's own services.
-    pub(super) fn service(&self) -> Text {
+    pub(crate) fn service(&self) -> Text {
         if self.gid.is_local() { self.name.clone() } else { name_in(&self.gid, &self.name) }
     }
 
-    pub(super) fn methods(&self) -> &[Text] {
+    pub(crate) fn methods(&self) -> &[Text] {
         &self.methods
     }
 
@@ -565,7 +564,7 @@ impl AnyOffer {
     }
 
     /// Starts the actor if the node creates it, adds it to the node's services, and states that the node offers it.
-    pub(super) async fn begin(self, wiring: &Arc<NodeWiring>) -> Result<(), CallError> {
+    pub(crate) async fn begin(self, wiring: &Arc<NodeWiring>) -> Result<(), CallError> {
         let scope = Scope::new(NodeHandle::new(wiring.clone()), self.gid.clone());
         let service = self.service();
         let methods = self.methods.iter().map(|name| Value::String(name.clone()));

@@ -59,7 +59,7 @@ pub(super) async fn offer(wiring: &Arc<NodeWiring>, offer: AnyOffer) -> Result<(
 }
 
 /// Withdraws all instances. Returns once they are gone.
-pub(super) async fn withdraw_all(offers: &Offers, all: &Offered) {
+pub(crate) async fn withdraw_all(offers: &Offers, all: &Offered) {
     all.withdraw();
     all.until(|| offers.find(&all.name).is_none()).await;
 }

@@ -15,7 +15,7 @@ use std::{
 use chinwag_protocol::{
     call::{CallError, ErrorKind, Performed},
     identity::{Gid, Nid, NodeAddr},
-    keys::KeyName,
+    keys::{KeyAddress, KeyName},
     value::{ConversionError, Text},
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
@@ -26,10 +26,14 @@ use crate::{
         offered::Offered,
         providers::{is_unnamed, name_in, offer_key},
     },
-    outbound::{keys::KeyAddress, succession::Succession},
+    outbound::succession::Succession,
     runtime::{errors::has_stopped, forwarding::wait_for_earlier},
     wiring::{
-        caller::Caller, closing::Closing, node_wiring::NodeWiring, outboxes::Target, peers::PeerTraffic,
+        caller::Caller,
+        closing::Closing,
+        node_wiring::NodeWiring,
+        outboxes::{Outbox, Target},
+        peers::PeerTraffic,
         reading::reader,
     },
 };
@@ -39,11 +43,11 @@ use crate::{
 pub(crate) struct Endpoint {
     /// `None` if the address was read outside of a message, so that no node is known.
     caller: Option<Caller>,
-    pub(super) to: Arc<Destination>,
+    pub(crate) to: Arc<Destination>,
 }
 
 /// Where an address leads, as one node sees it.
-pub(super) struct Destination {
+pub(crate) struct Destination {
     pub target: Arc<Target>,
     /// Empty in the address of a whole actor.
     pub method: Text,
@@ -82,7 +86,7 @@ impl EarlyName {
 
 /// A method of an actor of this node.
 #[derive(Clone)]
-pub(super) struct Local {
+pub(crate) struct Local {
     pub offered: Arc<Offered>,
     method: usize,
 }
@@ -96,7 +100,7 @@ impl Local {
 }
 
 impl Endpoint {
-    pub(super) fn new(caller: Option<Caller>, node: &NodeAddr, service: Text, method: Text) -> Endpoint {
+    pub(crate) fn new(caller: Option<Caller>, node: &NodeAddr, service: Text, method: Text) -> Endpoint {
         // the other keys of a node's configuration are of no use to a call
         Endpoint::of_target(caller, Target::new(node.bare(), service), method, None)
     }
@@ -120,7 +124,7 @@ impl Endpoint {
     }
 
     /// Returns the address by the name that the actor's member has stated.
-    pub(super) fn resolved(&self) -> Cow<'_, Endpoint> {
+    pub(crate) fn resolved(&self) -> Cow<'_, Endpoint> {
         let early = self.to.early.as_ref().zip(self.caller.as_ref());
         match early.and_then(|(early, caller)| early.in_group(caller.wiring(), &self.to.target)) {
             Some(target) => {
@@ -148,7 +152,7 @@ impl Endpoint {
     }
 
     /// Returns an address that no node calls.
-    pub(super) fn of_nobody() -> Endpoint {
+    pub(crate) fn of_nobody() -> Endpoint {
         Endpoint::new(None, &NodeAddr::new("127.0.0.1", 0), Text::default(), Text::default())
     }
 
@@ -185,7 +189,7 @@ impl Endpoint {
         }
     }
 
-    pub(super) fn caller(&self) -> Result<&Caller, CallError> {
+    pub(crate) fn caller(&self) -> Result<&Caller, CallError> {
         let read_outside = || {
             let message = format!("{} was read outside of a message; `through` says which node calls it", self.to);
             CallError::new(ErrorKind::Unsupported, message)
@@ -198,8 +202,8 @@ impl Endpoint {
         let caller = self.caller()?;
         wait_for_earlier();
         caller.refuse_new_work()?;
-        if let Some(key) = &self.to.key {
-            key.attach(caller.wiring(), &self.to.target)?;
+        if self.to.target.moves() {
+            self.to.target.attach(|| outbox_of(caller.wiring(), &self.to))?;
             return Ok((caller, None));
         }
         let local = self.to.local(caller.wiring())?;
@@ -208,6 +212,12 @@ impl Endpoint {
         }
         Ok((caller, local))
     }
+}
+
+/// Returns the outbox of a destination that moves, which its feature has.
+fn outbox_of(wiring: &Arc<NodeWiring>, to: &Destination) -> Result<Arc<Outbox>, CallError> {
+    let found = wiring.features.iter().find_map(|feature| feature.outbox_of(wiring, to.service()));
+    found.unwrap_or_else(|| Err(has_stopped(to)))
 }
 
 impl Destination {
@@ -225,11 +235,11 @@ impl Destination {
         self.early.as_ref().filter(|early| early.in_group.get().is_none()).map(|early| &early.gid)
     }
 
-    pub(super) fn node(&self) -> &NodeAddr {
+    pub(crate) fn node(&self) -> &NodeAddr {
         &self.target.node
     }
 
-    pub(super) fn service(&self) -> &Text {
+    pub(crate) fn service(&self) -> &Text {
         &self.target.key.actor
     }
 
@@ -242,13 +252,13 @@ impl Destination {
     }
 
     /// Returns what says whether the actor has ended, unless it has a name, under which another one can be offered.
-    pub(super) fn closing(&self, traffic: &PeerTraffic) -> Option<&Closing> {
+    pub(crate) fn closing(&self, traffic: &PeerTraffic) -> Option<&Closing> {
         let outbox = is_unnamed(self.service()).then(|| self.target.outbox(&traffic.outboxes))?;
         Some(&outbox.ok()?.closing)
     }
 
     /// Notes that the actor's node has said that it lacks the actor.
-    pub(super) fn note_end(&self, traffic: &PeerTraffic) {
+    pub(crate) fn note_end(&self, traffic: &PeerTraffic) {
         if let Some(closing) = self.closing(traffic) {
             closing.close();
         }
@@ -258,7 +268,7 @@ impl Destination {
     ///
     /// # Errors
     /// [`ErrorKind::NoOffer`] if the address has led to an actor of this node, and none of its name runs.
-    pub(super) fn local(&self, wiring: &NodeWiring) -> Result<Option<Cow<'_, Local>>, CallError> {
+    pub(crate) fn local(&self, wiring: &NodeWiring) -> Result<Option<Cow<'_, Local>>, CallError> {
         if !self.target.is_of(&wiring.me) {
             return Ok(None);
         }
@@ -300,7 +310,7 @@ impl Destination {
     }
 
     /// Returns whether a monitor has found the actor's node to be gone, and that is no member now.
-    pub(super) fn lacks_node(&self, wiring: &NodeWiring) -> bool {
+    pub(crate) fn lacks_node(&self, wiring: &NodeWiring) -> bool {
         self.has_lost_node.load(Ordering::Relaxed) && !wiring.has_member(&self.node().key())
     }
 }

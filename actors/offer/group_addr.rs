@@ -6,7 +6,6 @@ use actix::Message;
 use chinwag_protocol::{
     call::{Aggregate, CallError, GroupReply},
     identity::NodeAddr,
-    keys::listing::KeyRange,
     sync::Mutex,
     value::{Text, Value},
 };
@@ -22,7 +21,6 @@ use super::{
 use crate::{
     cluster::providers::Provider,
     handle::{Answers, Group},
-    outbound::keys::{KeyPage, list_running},
 };
 
 /// The address of an actor of the type `A` that members of a group offer. Returned by [`Group::addr`].
@@ -92,6 +90,11 @@ impl Group {
 }
 
 impl<A> GroupAddr<A> {
+    /// Returns the group, and the name of the actor in it.
+    pub(crate) fn place(&self) -> (&Group, &Text) {
+        (&self.0.group, &self.0.name)
+    }
+
     fn new(group: Group, name: Text, with: Vec<(Text, Value)>) -> GroupAddr<A> {
         GroupAddr(Arc::new(Methods { group, name, with, used: Mutex::default() }), PhantomData)
     }
@@ -131,41 +134,6 @@ impl<A> GroupAddr<A> {
     #[must_use]
     pub fn key(&self, key: impl fmt::Display) -> RemoteAddr<A> {
         self.0.group.key_addr(&self.0.name, key.to_string().into())
-    }
-
-    /// Returns up to 1,000 of the [keys](Self::key) that run and begin with `prefix`. Pass the page's `next` as `after` for the following one.
-    ///
-    /// A key that runs throughout is on exactly one page, also if it moves.
-    ///
-    /// # Errors
-    /// [`NoOffer`](chinwag_protocol::call::ErrorKind::NoOffer) if the name has no host, and
-    /// [`Busy`](chinwag_protocol::call::ErrorKind::Busy) if a host has not answered by the deadline. No page lacks the keys of a host.
-    pub async fn running_keys(&self, prefix: &str, after: Option<&str>) -> Result<KeyPage, CallError> {
-        let Methods { group, name, .. } = &*self.0;
-        let range = KeyRange { prefix: prefix.into(), after: after.map(Text::from), ..KeyRange::default() };
-        list_running(group.caller(), group.gid()?, name, range).await
-    }
-
-    /// [Tells](RemoteAddr::tell) each running key that begins with `prefix` a message, and returns their number. It starts no key.
-    ///
-    /// Each key that runs throughout gets the message once, also if it moves.
-    ///
-    /// # Errors
-    /// As [`running_keys`](Self::running_keys) and [`RemoteAddr::tell`]. The keys before the error have been told.
-    pub async fn tell_running_keys<M: TakenBy<A> + Clone>(&self, prefix: &str, message: M) -> Result<usize, CallError> {
-        let mut told = 0;
-        let mut after = None;
-        loop {
-            let KeyPage { keys, next } = self.running_keys(prefix, after.as_deref()).await?;
-            for key in &keys {
-                self.key(key).if_running().tell(message.clone()).await?;
-            }
-            told += keys.len();
-            after = next;
-            if after.is_none() {
-                return Ok(told);
-            }
-        }
     }
 
     /// Every member that offers the actor.

@@ -45,7 +45,7 @@ impl NodeWiring {
 }
 
 /// Withdraws an actor: first from what the node says of itself, so that no member calls it in between.
-pub(super) async fn withdraw(wiring: &Arc<NodeWiring>, service: Text) -> Result<(), CallError> {
+pub(crate) async fn withdraw(wiring: &Arc<NodeWiring>, service: Text) -> Result<(), CallError> {
     let offered = wiring.offers.find(&service);
     if let Some(offered) = &offered {
         offered.has_stopped.store(!offered.is_connected(), Ordering::Relaxed);
@@ -61,7 +61,7 @@ pub(super) async fn withdraw(wiring: &Arc<NodeWiring>, service: Text) -> Result<
 }
 
 /// Tells the members that this node no longer offers an actor. The actor still gets the messages that arrive.
-pub(super) async fn retract(wiring: &NodeWiring, service: &str, why: Down) -> Result<(), CallError> {
+pub(crate) async fn retract(wiring: &NodeWiring, service: &str, why: Down) -> Result<(), CallError> {
     // these facts leave together
     if wiring.cluster.facts.is_stated(&wiring.me.key(), &offer_key(service)) {
         wiring.cluster.facts.add_ending(wiring.me.key(), service, why);

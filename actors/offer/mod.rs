@@ -21,41 +21,30 @@
 //!
 //! In short examples below, `node` is in the group `shop`, and offers an actor `inventory` with the methods `total` and `restock`.
 
-mod address;
-mod all_members;
-mod bridge;
-mod calling;
-mod candidate;
-mod changes;
-mod definition;
-mod dismissing;
-mod each_group;
-mod endpoint;
-mod group;
-mod group_addr;
-mod idempotent;
-mod keeper;
-mod keys;
-mod listener;
-mod method;
-mod monitor;
-mod one_member;
-mod one_way;
-mod parting;
-mod receiver;
-mod reduce;
-mod sessions;
-mod singleton;
-mod singletons_part;
-mod stand_in;
-mod starting;
-mod state_transfer;
-mod supervision;
-mod text_error;
-mod tie;
-mod unnamed;
-mod whole_actor;
-mod written_state;
+pub(crate) mod address;
+pub(crate) mod all_members;
+pub(crate) mod bridge;
+pub(crate) mod calling;
+pub(crate) mod changes;
+pub(crate) mod definition;
+pub(crate) mod dismissing;
+pub(crate) mod each_group;
+pub(crate) mod endpoint;
+pub(crate) mod group;
+pub(crate) mod group_addr;
+pub(crate) mod idempotent;
+pub(crate) mod keeper;
+pub(crate) mod method;
+pub(crate) mod one_member;
+pub(crate) mod one_way;
+mod packing;
+pub(crate) mod receiver;
+pub(crate) mod reduce;
+pub(crate) mod starting;
+pub(crate) mod supervision;
+pub(crate) mod text_error;
+pub(crate) mod unnamed;
+pub(crate) mod whole_actor;
 
 #[cfg(test)]
 mod tests;
@@ -65,7 +54,6 @@ use chinwag_protocol::{
     identity::NodeAddr,
 };
 
-pub(crate) use self::keys::KEYS_PART_PREFIX;
 pub use self::{
     address::RemoteRecipient,
     all_members::AllMembers,
@@ -74,29 +62,34 @@ pub use self::{
     group::GroupActor,
     group_addr::{AllMembersAddr, GroupAddr, IdempotentAddr, OneMemberAddr},
     idempotent::Idempotent,
-    keys::{Claim, KeyInstance, KeyRow, KeyStore, PerKey, SaveError, Snapshot, Stored},
     method::Incoming,
     one_member::OneMember,
     receiver::{Accepts, Created, Instance, Named, RemoteMessage, Scoped},
     reduce::Reducible,
-    sessions::{Guest, Guests, Left},
-    singleton::{Singleton, Term},
     text_error::{FallibleMessage, TextError, WithTextError},
-    tie::{Tie, TieEnd},
     whole_actor::{ActorAddress, RemoteActor, RemoteAddr, TakenBy, Takes},
-    written_state::WrittenState,
 };
-pub(crate) use self::{dismissing::ResidentsPart, keeper::keep, singletons_part::SingletonsPart};
+pub(crate) use self::{dismissing::ResidentsPart, keeper::keep};
 use self::{
     endpoint::Endpoint,
     unnamed::{Naming, TELL, UnnamedActor},
 };
-pub use crate::cluster::{
-    numbers::{Attempt, Numbers, OpenCall},
-    providers::Provider,
-};
 use crate::handle::NodeHandle;
-pub use crate::outbound::keys::KeyPage;
+pub use crate::{
+    cluster::{
+        numbers::{Attempt, Numbers, OpenCall},
+        providers::Provider,
+    },
+    monitors::{
+        sessions::{Guest, Guests, Left},
+        tie::{Tie, TieEnd},
+    },
+    placement::{
+        keys::{Claim, KeyInstance, KeyRow, KeyStore, PerKey, SaveError, Snapshot, Stored, listing::KeyPage},
+        singletons::definition::{Singleton, Term},
+        written_state::WrittenState,
+    },
+};
 
 impl NodeHandle {
     /// Offers an actor to every node. See [`Offer`].

@@ -1,18 +1,16 @@
 //! The messages of a [`RemoteRecipient`] whose results nobody waits for.
 
-use std::{cell::Cell, future::poll_fn, sync::Arc, task::Poll};
+use std::{future::poll_fn, sync::Arc, task::Poll};
 
 #[cfg(doc)]
 use chinwag_protocol::call::ErrorKind;
-use chinwag_protocol::{
-    call::{CallError, Client},
-    packed::Packed,
-};
+use chinwag_protocol::call::{CallError, Client};
 use futures_util::FutureExt as _;
 use tokio::sync::oneshot;
 
 use super::{
-    address::RemoteRecipient, calling::LocalWait, endpoint::Endpoint, method::LocalAddress, receiver::RemoteMessage,
+    address::RemoteRecipient, calling::LocalWait, endpoint::Endpoint, method::LocalAddress, packing,
+    receiver::RemoteMessage,
 };
 use crate::{
     handle::NodeHandle,
@@ -24,7 +22,6 @@ use crate::{
     },
     request::Origin,
     runtime::{
-        departure::departing,
         errors::{crashed, has_stopped},
         supervise::Delivery,
     },
@@ -41,14 +38,6 @@ const MAX_LOCAL_BACKLOG: usize = 4 << 20;
 
 /// The same for the keys that wait for their instances. A guess: some thousands of them.
 const MAX_WAITING_ROUTES: usize = 32 << 20;
-
-/// The largest buffer that a thread keeps for its next message. That message may wait in it, and is charged only for its length.
-const MAX_SPARE_BYTES: usize = 256;
-
-thread_local! {
-    /// The buffer of the last message, for reuse, if that message was copied into a batch.
-    static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
-}
 
 /// What the sender of a one-way message waits for.
 pub(super) enum Pause {
@@ -125,8 +114,7 @@ impl Endpoint {
         let (caller, local) = self.open()?;
         // The message is serialized if the actor is on another node, or is offered here with another type of message.
         let Some((way, address)) = local.as_ref().and_then(|local| local.way::<M>()) else {
-            let message =
-                departing(|| Packed::write_reusing(SPARE.take(), &message)).map_err(|why| self.to.unwritable(why))?;
+            let message = packing::write(&message).map_err(|why| self.to.unwritable(why))?;
             return self.post(caller, message, pacing);
         };
         let context = caller.one_way_context()?;
@@ -178,9 +166,7 @@ impl Endpoint {
         let method = self.to.method_on_host();
         let draft = Draft { method: &method, message, context: caller.one_way_context()?, options: None };
         if let Some(appended) = self.to.target.outbox(&wiring.traffic.outboxes)?.append(&draft, pacing) {
-            if draft.message.capacity() <= MAX_SPARE_BYTES {
-                SPARE.set(draft.message);
-            }
+            packing::recycle(draft.message);
             return Ok(appended.room.map_or(Pause::None, Pause::Room));
         }
         let bytes = draft.message.len();

@@ -364,10 +364,10 @@ where
 }
 
 /// An address whose type only its methods know.
-pub(super) struct Erased<I>(pub I);
+pub(crate) struct Erased<I>(pub I);
 
 impl<I: Instance> Erased<I> {
-    pub(super) fn address_in(erased: &dyn Any) -> Option<&I> {
+    pub(crate) fn address_in(erased: &dyn Any) -> Option<&I> {
         erased.downcast_ref::<Erased<I>>().map(|erased| &erased.0)
     }
 }

@@ -22,7 +22,7 @@ use crate::{
 const FINISHING_TIME: Duration = Duration::from_secs(10);
 
 /// How long an actor whose state moves stays for answers that are pending. A guess: calls wait for the next instance meanwhile.
-pub(super) const ANSWERING_TIME: Duration = Duration::from_secs(1);
+pub(crate) const ANSWERING_TIME: Duration = Duration::from_secs(1);
 
 /// Ends an actor.
 pub(super) type End = Box<dyn Fn()>;

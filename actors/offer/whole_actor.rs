@@ -29,10 +29,7 @@ use super::{
     receiver::{Created, Instance, RemoteMessage},
     unnamed::{Naming, UnnamedActor},
 };
-use crate::{
-    handle::{Group, NodeHandle},
-    outbound::keys::drop_unreadable_state,
-};
+use crate::handle::{Group, NodeHandle};
 
 /// Lists the messages that an actor takes from other nodes, for its [`RemoteAddr`], its [`GroupAddr`](super::GroupAddr) and [`Offer::takes_all`].
 ///
@@ -181,7 +178,7 @@ impl<I: ActorAddress> Offer<I> {
 /// }
 /// # Ok(()) });
 /// ```
-pub struct RemoteAddr<A>(Endpoint, PhantomData<fn() -> A>);
+pub struct RemoteAddr<A>(pub(crate) Endpoint, PhantomData<fn() -> A>);
 
 impl<A> RemoteAddr<A> {
     /// Returns the address for one type of message.
@@ -316,7 +313,7 @@ impl Group {
 }
 
 impl Group {
-    pub(super) fn key_addr<A>(&self, name: &Text, key: Text) -> RemoteAddr<A> {
+    pub(crate) fn key_addr<A>(&self, name: &Text, key: Text) -> RemoteAddr<A> {
         // the messages for a group without a valid name fail as those for any unknown one do
         let gid = self.gid().cloned().unwrap_or_else(|_| Gid::local());
         let may_start = true;
@@ -337,19 +334,6 @@ impl<A> RemoteAddr<A> {
     #[must_use]
     pub fn if_running(&self) -> RemoteAddr<A> {
         RemoteAddr(self.0.if_running(), PhantomData)
-    }
-
-    /// Drops the state of this key if no host can [read](super::PerKey::moves_state) it, so that the next message starts the key anew. Any
-    /// other key or address stays as it is.
-    ///
-    /// # Errors
-    /// [`NoOffer`](chinwag_protocol::call::ErrorKind::NoOffer) if the name has no host, and
-    /// [`Busy`](chinwag_protocol::call::ErrorKind::Busy) if the hosts have not answered by the deadline.
-    pub async fn drop_unreadable_state(&self) -> Result<(), CallError> {
-        match &self.0.to.key {
-            Some(key) => drop_unreadable_state(self.0.caller()?, &key.name).await,
-            None => Ok(()),
-        }
     }
 }
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Performed, Remote, Reply},
     identity::{Gid, Nid},
-    keys::{STORE_METHODS, store_offer_of},
     outliers::is_fault_of_message,
     packed::Packed,
     routing::hash_key,
@@ -17,16 +16,11 @@ use super::{
     balancer::{SendMode, Timing},
     choice::{Choice, Offering},
     gauges::Gauges,
-    keyed,
-    keys::call_plainly,
-    streams,
+    keyed, streams,
     succession::Succession,
 };
 use crate::{
-    cluster::{
-        calls::UnderWay,
-        providers::{Provider, is_per_key, was_keyed},
-    },
+    cluster::providers::{Provider, was_keyed},
     request::options::Options,
     runtime::{time_limit::TimeLimit, work::WorkToken},
     telemetry::reports::is_missing,
@@ -139,7 +133,7 @@ pub(crate) struct Try<'a, A> {
     /// Whether it continues a call that its node has accepted, so that a drain lets it pass.
     pub continues_call: bool,
     timing: Option<Timing<'a>>,
-    under_way: UnderWay,
+    under_way: WorkToken,
 }
 
 impl<'a, A> Attempts<'a, A> {
@@ -221,13 +215,7 @@ impl<'a, A> Attempts<'a, A> {
 
 /// Makes a call on a service of a group that this node does not run, on a member that offers an actor of that name. `unknown` is the
 /// error if no member does. A keyed offer outlasts its members, so a call on one waits for the next.
-pub(crate) async fn call_one_member(caller: Caller, mut call: Call, unknown: CallError) -> Reply {
-    if is_per_key(&caller.wiring().cluster.facts.known(), &call.gid, &call.service) {
-        if !STORE_METHODS.contains(&call.method.as_str()) {
-            return Box::pin(call_plainly(&caller, &call)).await;
-        }
-        call.service = store_offer_of(&call.service);
-    }
+pub(crate) async fn call_one_member(caller: Caller, call: Call, unknown: CallError) -> Reply {
     let Options { with, key } = Options::read(&format!("{}.{}", call.service, call.method), call.arguments.get(1))?;
     let choice = key.map_or(Ok(Choice::Any), |key| hash_key(&key).map(Choice::Owner))?;
     let remote = Remote::new(call.service.clone(), call.method.clone()).of(call.gid.clone());

@@ -23,10 +23,10 @@ use super::{
 };
 use crate::{
     cluster::{
-        calls::{CallsOn, UnderWay},
+        calls::CallsOn,
         providers::{Provider, check_for_many, has_candidate, is_per_key, providers},
     },
-    runtime::{errors::unknown_method, supervise::not_running},
+    runtime::{errors::unknown_method, supervise::not_running, work::WorkToken},
     wiring::{caller::Caller, peers::ClusterView},
 };
 
@@ -67,7 +67,7 @@ pub(crate) struct Offerer<A> {
 
 impl<A> Offerer<A> {
     /// Counts a call among those that this node has under way on the member, until the result is dropped.
-    pub(crate) fn count_call(&self) -> UnderWay {
+    pub(crate) fn count_call(&self) -> WorkToken {
         self.calls.count()
     }
 

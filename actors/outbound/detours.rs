@@ -112,7 +112,7 @@ pub(super) async fn race<T, F: Future<Output = Option<T>>>(
 }
 
 /// Returns whether any other member of the cluster answers, which shows that this node is not the one that is cut off.
-pub(super) async fn has_witness(wiring: &Arc<NodeWiring>, but: Nid) -> bool {
+pub(crate) async fn has_witness(wiring: &Arc<NodeWiring>, but: Nid) -> bool {
     let caller = &Caller::new(wiring.clone());
     let context = CallContext::new(wiring.traffic.paths.patience(None).timeout());
     let call = &Call::new(Gid::local(), "status", "get", vec!["sid".into()]).within(context);

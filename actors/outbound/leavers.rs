@@ -9,13 +9,12 @@ use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::{Gid, Sid},
 };
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
-use crate::wiring::caller::Caller;
+use crate::wiring::{caller::Caller, stage::Stage};
 
-/// How long a call waits for a farewell, and how often it looks. Both are guesses: most drains take a fraction of a second.
+/// How long a call waits for a farewell. A guess: most drains take a fraction of a second.
 const MAX_WAIT: Duration = Duration::from_secs(2);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The members that leave during one call.
 pub(crate) struct Leavers<'a> {
@@ -38,7 +37,8 @@ impl<'a> Leavers<'a> {
             return;
         }
         let is_refusal = |why: &CallError| why.is_refused_as(&ErrorKind::Stopping);
-        let until = wiring.time.now() + MAX_WAIT.min(wiring.time.clock.until(self.deadline) / 2);
+        let until = wiring.time.clock.after(MAX_WAIT.min(wiring.time.clock.until(self.deadline) / 2));
+        let mut changes = wiring.cluster.group_changes.subscribe();
         loop {
             self.omit_those_that_have_left(errors);
             if !errors.values().any(is_refusal) {
@@ -47,11 +47,16 @@ impl<'a> Leavers<'a> {
             let Ok(members) = self.caller.members(gid).await else { return };
             errors.retain(|sid, why| !is_refusal(why) || members.get(sid.as_str()).is_some());
             // nodes that stop together would wait for each other
-            let may_wait = !wiring.stage.is_stopping() && wiring.time.now() + POLL_INTERVAL <= until;
+            let may_wait = !wiring.stage.is_stopping() && Instant::now() < until;
             if !may_wait || !errors.values().any(is_refusal) {
                 return;
             }
-            wiring.time.clock.sleep(POLL_INTERVAL).await;
+            tokio::select! {
+                biased;
+                Ok(()) = changes.changed() => {}
+                () = wiring.stage.until_refusing(Stage::is_stopping) => {}
+                () = sleep_until(until) => {}
+            }
         }
     }
 

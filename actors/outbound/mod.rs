@@ -1,7 +1,6 @@
 //! Calls on other nodes.
 
 pub(crate) mod arguments;
-pub(crate) mod arrivals;
 pub(crate) mod attempts;
 mod balancer;
 pub(crate) mod bundling;
@@ -9,13 +8,10 @@ pub(crate) mod choice;
 pub(crate) mod detours;
 pub(crate) mod fan_out;
 pub(crate) mod gauges;
-pub(crate) mod hubs;
 mod keyed;
-pub(crate) mod keys;
 pub(crate) mod leavers;
-pub(crate) mod monitors;
 pub(crate) mod peer_calls;
-mod requests;
+pub(crate) mod requests;
 pub(crate) mod room;
 pub(crate) mod stale_addresses;
 pub(crate) mod streams;

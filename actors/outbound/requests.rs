@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// A request to a member.
-pub(super) struct MemberRequest {
+pub(crate) struct MemberRequest {
     pub member: Nid,
     pub target: Arc<Target>,
     /// The method of `local.comm`.
@@ -37,7 +37,7 @@ pub(super) struct MemberRequest {
 }
 
 /// Returns whether the requests to a member take its link.
-pub(super) fn is_direct(wiring: &NodeWiring, member: Nid, node: &NodeAddr) -> bool {
+pub(crate) fn is_direct(wiring: &NodeWiring, member: Nid, node: &NodeAddr) -> bool {
     !is_indirect(wiring, member) && wiring.shortcuts.transport.get().is_some_and(|transport| transport.is_linked(node))
 }
 
@@ -46,7 +46,7 @@ fn is_indirect(wiring: &NodeWiring, member: Nid) -> bool {
 }
 
 /// Sends a request now, and returns the future of its answer. `on_progress` is called from time to time while a slow link carries it.
-pub(super) fn send<P: Fn() + Send + Sync>(
+pub(crate) fn send<P: Fn() + Send + Sync>(
     wiring: &Arc<NodeWiring>,
     request: MemberRequest,
     on_progress: P,
@@ -80,7 +80,7 @@ pub(super) fn send<P: Fn() + Send + Sync>(
 }
 
 impl MemberRequest {
-    pub(super) fn send_directly(
+    pub(crate) fn send_directly(
         &self,
         wiring: &Arc<NodeWiring>,
     ) -> impl Future<Output = Result<String, CallError>> + Send + use<> {

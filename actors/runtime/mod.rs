@@ -24,4 +24,4 @@ pub(crate) mod thread_bound;
 pub mod time_limit;
 pub(crate) mod turn;
 pub mod watch;
-pub(crate) mod work;
+pub mod work;

@@ -1,57 +1,53 @@
 //! [`Work`]: counts the messages that handlers have yet to finish, so that an end can wait for them.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicUsize, Ordering},
 };
 
-use tokio::{sync::Notify, time::timeout};
-
-/// How often a wait looks at the count. Two last tokens that are dropped at once both see the other one.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
+use tokio::sync::Notify;
 
 /// A count of unfinished messages. Any thread can add to it.
 #[derive(Debug, Default)]
-pub(crate) struct Work(Arc<IdleSignal>);
+pub struct Work(Arc<IdleSignal>);
 
-/// Its references are the count, so a message costs no more than a clone.
 #[derive(Debug, Default)]
 struct IdleSignal {
+    count: AtomicUsize,
     is_awaited: AtomicBool,
     idle: Notify,
 }
 
 /// One unfinished message, until this is dropped.
 #[derive(Debug)]
-pub(crate) struct WorkToken(Arc<IdleSignal>);
+pub struct WorkToken(Arc<IdleSignal>);
 
 impl Work {
-    pub(crate) fn begin(&self) -> WorkToken {
+    /// Counts a message until the result is dropped.
+    pub fn begin(&self) -> WorkToken {
+        self.0.count.fetch_add(1, Ordering::SeqCst);
         WorkToken(self.0.clone())
     }
 
-    pub(crate) fn unfinished(&self) -> usize {
-        Arc::strong_count(&self.0) - 1
+    /// Returns the count.
+    pub fn unfinished(&self) -> usize {
+        self.0.count.load(Ordering::SeqCst)
     }
 
     /// Waits for a moment without unfinished messages, however short it is.
-    pub(crate) async fn until_idle(&self) {
-        self.0.is_awaited.store(true, Ordering::Relaxed);
-        loop {
-            let idle = self.0.idle.notified();
-            if self.unfinished() == 0 || timeout(POLL_INTERVAL, idle).await.is_ok() {
-                return;
-            }
+    pub async fn until_idle(&self) {
+        // Either this sees the end of the last message, or that sees the flag, because all four accesses have one order.
+        self.0.is_awaited.store(true, Ordering::SeqCst);
+        let idle = self.0.idle.notified();
+        if self.unfinished() > 0 {
+            idle.await;
         }
     }
 }
 
 impl Drop for WorkToken {
     fn drop(&mut self) {
-        if self.0.is_awaited.load(Ordering::Relaxed) && Arc::strong_count(&self.0) == 2 {
+        if self.0.count.fetch_sub(1, Ordering::SeqCst) == 1 && self.0.is_awaited.load(Ordering::SeqCst) {
             self.0.idle.notify_waiters();
         }
     }
@@ -92,5 +88,30 @@ impl SplitWork {
     pub(crate) async fn until_idle(&self) {
         self.earlier.until_idle().await;
         self.later.until_idle().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{sync::Barrier, thread};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_wait_ends_when_two_threads_drop_the_last_tokens_at_once() {
+        for _ in 0..500 {
+            let work = Work::default();
+            let start = Arc::new(Barrier::new(3));
+            for token in [work.begin(), work.begin()] {
+                let start = start.clone();
+                thread::spawn(move || {
+                    start.wait();
+                    drop(token);
+                });
+            }
+            start.wait();
+            work.until_idle().await;
+            assert_eq!(work.unfinished(), 0);
+        }
     }
 }

@@ -7,23 +7,31 @@
 //! ```
 //!
 //! All handles are cheap to clone and work on any thread, also in a program without actors. Reads are local. The protocols are
-//! [`chinwag_protocol::topics`] and [`chinwag_protocol::values`].
+//! [`chinwag_protocol::topics`] and [`chinwag_protocol::values`]. Both live in a hub for each group.
 
-mod counter;
-mod map;
-mod messages;
+mod answering;
+mod catching_up;
+mod feature;
+pub(crate) mod hub;
+mod listing;
+pub(crate) mod parts;
 mod place;
-mod presence;
-mod subscription;
-mod topic;
+pub(crate) mod topics;
+pub(crate) mod values;
+mod view;
 
 pub use chinwag_protocol::topics::WhenSlow;
 
+pub(crate) use self::feature::services;
 pub use self::{
-    counter::Counter,
-    map::{Map, MapChange, MapChanges},
-    messages::{Gap, Messages},
-    presence::{PresenceChange, PresenceChanges, Present, Tracked},
-    subscription::Subscription,
-    topic::{OpenTopics, Publication, Topic},
+    topics::{
+        messages::{Gap, Messages},
+        presence::{PresenceChange, PresenceChanges, Present, Tracked},
+        subscription::Subscription,
+        topic::{OpenTopics, Publication, Topic},
+    },
+    values::{
+        counter::Counter,
+        map::{Map, MapChange, MapChanges},
+    },
 };

@@ -12,10 +12,12 @@ use chinwag_protocol::{
 };
 use serde::{Serialize, de::DeserializeOwned};
 
+use super::{
+    hub::{Hub, Machine},
+    view::require_member,
+};
 use crate::{
-    cluster::hub::{Hub, Machine},
     handle::Group,
-    outbound::hubs::require_member,
     runtime::departure::departing,
     telemetry::reports::MessageKind,
     wiring::{caller::Caller, node_wiring::NodeWiring, reading::reading},

@@ -3,9 +3,9 @@
 pub(crate) mod addresses;
 pub(crate) mod caller;
 pub(crate) mod closing;
+pub(crate) mod features;
 mod followup;
 pub(crate) mod group_changes;
-pub(crate) mod keys;
 pub(crate) mod messages;
 pub(crate) mod node_clock;
 pub(crate) mod node_time;

@@ -25,7 +25,7 @@ use uuid::Uuid;
 
 use super::{
     addresses::Addresses,
-    keys::Keys,
+    features::Features,
     messages::{Dispatch, Keep, Posted, SendCall},
     node_time::NodeTime,
     outboxes::{Outbox, Peer, SendingThread, StreamList},
@@ -33,13 +33,14 @@ use super::{
     stage::Stage,
 };
 use crate::{
-    cluster::{hub::Hubs, monitors::Monitors, offers::Offers, providers::unlisted_name},
+    cluster::{offers::Offers, providers::unlisted_name},
     delivery::Queues,
     limits::{budgets::Budgets, load::Fill},
     platform::transport::Transport,
     request::{FromPeer, Request, Response, Source},
     runtime::{
         errors::stopping, extensions::Extensions, random::SharedRandom, supervise::Delivery, thread_bound::ThreadBound,
+        watch,
     },
     telemetry::reports::Reports,
 };
@@ -60,10 +61,9 @@ pub(crate) struct NodeWiring {
     pub offers: Arc<Offers>,
     /// The messages on their way into the mailboxes of the program's actors.
     pub queues: Arc<Queues>,
-    /// The topics and the shared values of the groups.
-    pub hubs: Arc<Hubs>,
-    pub monitors: Monitors,
-    pub keys: Keys,
+    pub features: Features<NodeWiring>,
+    /// The number of functions of this program that follow a topic or a map.
+    pub event_followers: watch::Sender<usize>,
     pub budgets: Arc<Budgets>,
     pub reports: Arc<Reports>,
     /// Messages that the program sends without waiting for their results.

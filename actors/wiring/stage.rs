@@ -49,6 +49,8 @@ pub(crate) struct Stage {
     refused_sends: AtomicU64,
     has_had_last_words: AtomicBool,
     progress: Notify,
+    /// Notified when the node begins to refuse something.
+    refusals: Notify,
 }
 
 impl Stage {
@@ -69,6 +71,7 @@ impl Stage {
             refused_sends: 0.into(),
             has_had_last_words: false.into(),
             progress: Notify::new(),
+            refusals: Notify::new(),
         }
     }
 
@@ -90,10 +93,24 @@ impl Stage {
     /// Refuses all further calls and messages, except those of the node's own program, and those for its actors.
     pub(crate) fn refuse_calls_from_outside(&self) {
         self.refuses_calls.store(true, Ordering::Release);
+        self.refusals.notify_waiters();
     }
 
     pub(crate) fn refuse_conversations(&self) {
         self.refuses_conversations.store(true, Ordering::Release);
+        self.refusals.notify_waiters();
+    }
+
+    /// Waits until the node refuses what `refuses` asks about, such as [`is_stopping`](Self::is_stopping).
+    pub(crate) async fn until_refusing(&self, refuses: fn(&Stage) -> bool) {
+        loop {
+            // first, so that no change from another thread is missed
+            let change = self.refusals.notified();
+            if refuses(self) {
+                return;
+            }
+            change.await;
+        }
     }
 
     pub(crate) fn refuses_conversations(&self) -> bool {

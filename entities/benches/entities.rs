@@ -19,12 +19,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use chinwag::{CallError, Group, Node, actors::metrics::Metrics};
+use chinwag::{CallError, Group, Node, actors::extension::mix, actors::metrics::Metrics};
 use chinwag_entities::{
     Context, Entities, Entity, GroupExt, Handle, Message, Store,
     store::{Change, Row},
 };
-use chinwag_protocol::routing::mix;
 use futures_util::{StreamExt, future::join, stream::FuturesUnordered};
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};

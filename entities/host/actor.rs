@@ -5,9 +5,9 @@ use std::{future::ready, rc::Rc, sync::Arc, time::Duration};
 use actix::{Actor, Context, Handler, ResponseFuture};
 use chinwag::{
     CallError, ErrorKind, Scoped,
+    actors::extension::watch,
     protocol::call::{MAX_DEADLINE, Rights},
 };
-use chinwag_actors::watch;
 use futures_util::{FutureExt, future::Either, join};
 use tokio::{
     sync::oneshot,

@@ -2,8 +2,7 @@
 
 use std::{rc::Rc, time::Duration};
 
-use chinwag::{CallError, ErrorKind};
-use chinwag_actors::backoff::Backoff;
+use chinwag::{CallError, ErrorKind, actors::extension::Backoff};
 use tokio::time::{Instant, sleep};
 
 use super::{channels::Channel, job::Job, state::Host, stuck::STUCK_TIME};

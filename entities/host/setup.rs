@@ -6,8 +6,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag::{CallError, actors::sharing::OpenTopics};
-use chinwag_protocol::sync::Mutex;
+use chinwag::{CallError, actors::extension::Mutex, actors::sharing::OpenTopics};
 
 use super::status::{COMMITS, PURGES, STORE, Status, count};
 use crate::{

@@ -8,8 +8,10 @@ use std::{
     sync::Arc,
 };
 
-use chinwag::{CallError, ErrorKind};
-use chinwag_protocol::routing::{STEP, mix};
+use chinwag::{
+    CallError, ErrorKind,
+    actors::extension::{STEP, mix},
+};
 use futures_util::FutureExt;
 use tokio::{
     sync::Semaphore,

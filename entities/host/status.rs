@@ -10,8 +10,11 @@ use std::{
     time::Duration,
 };
 
-use chinwag::{PartReport, actors::meters::Times};
-use chinwag_protocol::sync::{Mutex, MutexGuard};
+use chinwag::{
+    PartReport,
+    actors::extension::{Mutex, MutexGuard},
+    actors::meters::Times,
+};
 use tokio::{sync::Notify, time::Instant};
 
 use super::{stuck::Stuck, watchers::MAX_LEASES};

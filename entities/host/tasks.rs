@@ -2,7 +2,7 @@
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
-use chinwag_actors::watch;
+use chinwag::actors::extension::watch;
 use futures_util::future::LocalBoxFuture;
 
 /// Starts tasks that end with the actor of the host. Their receiver closes then.

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use chinwag::{
     CallError, ErrorKind, Value,
+    actors::extension::{Mutex, mix},
     actors::offer::{Claim, KeyStore},
 };
-use chinwag_protocol::{routing::mix, sync::Mutex};
 use futures_util::future::{LocalBoxFuture, join};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::time::sleep;

@@ -6,8 +6,10 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use chinwag::actors::offer::{Claim, KeyRow, SaveError, Snapshot};
-use chinwag_protocol::routing::mix;
+use chinwag::{
+    actors::extension::mix,
+    actors::offer::{Claim, KeyRow, SaveError, Snapshot},
+};
 use futures_util::future::LocalBoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;

@@ -1,6 +1,6 @@
 //! The outbox and the watermarks together, with senders that pause for any time.
 
-use chinwag_protocol::routing::{STEP, mix};
+use chinwag::actors::extension::{STEP, mix};
 
 use super::*;
 use crate::{

@@ -5,8 +5,7 @@
 
 use std::time::Duration;
 
-use chinwag_actors::clock::Uptime;
-use chinwag_protocol::sync::Mutex;
+use chinwag::actors::extension::{Mutex, Uptime};
 
 /// The two clocks may drift apart by one part in this number, which is the most by which NTP changes the rate of a clock.
 const DRIFT: i64 = 2_000;

@@ -2,10 +2,7 @@
 
 use std::{collections::BTreeMap, ops::Bound, sync::Arc, time::Duration};
 
-use chinwag_protocol::{
-    routing::{STEP, mix},
-    sync::{Mutex, MutexGuard},
-};
+use chinwag::actors::extension::{Mutex, MutexGuard, STEP, mix};
 use tokio::time::{Instant, sleep};
 
 use super::backend::{

@@ -5,8 +5,7 @@ use std::sync::{
     atomic::{AtomicU64, Ordering::SeqCst},
 };
 
-use chinwag::{CallError, ErrorKind, watchable::SharedAnswer};
-use chinwag_actors::watch;
+use chinwag::{CallError, ErrorKind, actors::extension::watch, watchable::SharedAnswer};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 use crate::query::Observed;

@@ -2,9 +2,11 @@
 
 use std::{collections::BTreeMap, future::ready, sync::Arc, time::Duration};
 
-use chinwag::{AnyOffer, CallError, ErrorKind, Gid, Nid, Value, protocol::call::DEFAULT_DEADLINE};
-use chinwag_actors::watch;
-use chinwag_protocol::sync::{Mutex, MutexGuard};
+use chinwag::{
+    AnyOffer, CallError, ErrorKind, Gid, Nid, Value,
+    actors::extension::{Mutex, MutexGuard, watch},
+    protocol::call::DEFAULT_DEADLINE,
+};
 use futures_util::future::{join, join_all};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::{sync::Semaphore, time::sleep};

@@ -8,8 +8,7 @@ use std::{
     task::{Context, Poll},
 };
 
-use chinwag::CallError;
-use chinwag_actors::watch;
+use chinwag::{CallError, actors::extension::watch};
 use futures_util::{
     Stream, StreamExt,
     stream::{self, BoxStream},

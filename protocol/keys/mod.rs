@@ -41,6 +41,7 @@ mod batch;
 mod host;
 pub mod listing;
 mod names;
+mod parts;
 mod view;
 mod wire;
 
@@ -48,9 +49,10 @@ pub use self::{
     batch::{Batch, MAX_BATCHES},
     host::{Closing, Config, Failure, Host, NO_HEIR, Origin, Output, Remains, Time},
     names::{
-        DELETE_METHOD, IF_RUNNING_SUFFIX, KeyName, MAX_KEY_BYTES, STORE_METHODS, fact_key, hash_of, listed_method,
-        store_offer_of, text_of,
+        DELETE_METHOD, IF_RUNNING_SUFFIX, KeyAddress, KeyName, MAX_KEY_BYTES, STORE_METHODS, fact_key, hash_of,
+        listed_method, store_offer_of, text_of,
     },
+    parts::{ArrivingState, check_state_length, offered_part, part_at},
     view::{Standing, Statement, View},
     wire::{Answer, Handover, MAX_PART_BYTES, MAX_STATE_BYTES, Question, Request, Term},
 };

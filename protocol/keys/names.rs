@@ -92,6 +92,28 @@ impl KeyName {
     }
 }
 
+/// A key, as an address leads to it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyAddress {
+    /// The key.
+    pub name: KeyName,
+    /// Whether its messages start the key.
+    pub may_start: bool,
+}
+
+impl KeyAddress {
+    /// Reads the service of an address, if that is a key's.
+    pub fn of_service(service: &str) -> Option<KeyAddress> {
+        let (name, may_start) = KeyName::of_service(service)?;
+        Some(KeyAddress { name, may_start })
+    }
+
+    /// Returns the name under which a message for a method travels to the instance.
+    pub fn method_on_host(&self, method: &Text) -> Text {
+        if self.may_start { method.clone() } else { method.clone() + IF_RUNNING_SUFFIX }
+    }
+}
+
 impl fmt::Display for KeyName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the key {:?} of {} in {}", self.key.as_str(), self.name, self.gid)

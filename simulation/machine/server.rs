@@ -1,12 +1,13 @@
 //! What the program around a simulated node does: it reads the calls that arrive, and ends the node when that is told to stop.
 
-use std::{cell::Cell, rc::Rc};
+use std::cell::Cell;
 
 use chinwag_actors::{
     crossing::Crossing,
     handle::{NodeHandle, ending},
     link::Callers,
     request::Response,
+    work::Work,
 };
 use chinwag_protocol::{call::CallError, link::Parcel, packed::Packed, peer, wire::Limits};
 use tokio::sync::Notify;
@@ -24,8 +25,7 @@ pub(crate) struct Server {
     pub callers: Callers,
     pub limits: Limits,
     is_closed: Cell<bool>,
-    /// Each call that is under way holds a clone.
-    under_way: Rc<()>,
+    under_way: Work,
 }
 
 impl Server {
@@ -35,7 +35,7 @@ impl Server {
 
     /// Begins a call that has arrived as bytes.
     pub(crate) fn perform(&self, node: &NodeHandle, parcel: Parcel) -> Response<Packed> {
-        let under_way = self.under_way.clone();
+        let under_way = self.under_way.begin();
         let begun = self.begin(node, parcel).unwrap_or_else(|why| Response::Now(Err(why)));
         begun.map(move |answer| {
             drop(under_way);
@@ -71,7 +71,7 @@ impl ending::Server for Server {
         self.is_closed.set(true);
     }
 
-    fn has_calls(&self) -> bool {
-        Rc::strong_count(&self.under_way) > 1
+    fn calls(&self) -> &Work {
+        &self.under_way
     }
 }

@@ -58,7 +58,7 @@ use super::{
     response::{perform, refuse, respond},
     served::{Sent, Serve, Served},
     slow::Charge,
-    state::{ServerState, UnderWay},
+    state::ServerState,
     stated::Stated,
     streams::{self, Source},
     version,
@@ -123,11 +123,11 @@ impl Drop for Cleared {
 }
 
 /// The answer to a request that makes a call.
-pub(super) enum Answer<'a> {
+pub(super) enum Answer {
     /// It is there.
     Now(HttpResponse),
     /// The call takes a while.
-    Later(LocalBoxFuture<'static, Reply>, Performed<'a>),
+    Later(LocalBoxFuture<'static, Reply>, Performed),
     /// The sender may not call the node, and still has to send its body.
     Refusal(LocalBoxFuture<'static, HttpResponse>),
 }
@@ -135,9 +135,9 @@ pub(super) enum Answer<'a> {
 /// Runs the call that a request makes. `prefix` is in front of its path in an application's server.
 ///
 /// Little is awaited here, so that the future is small.
-pub(super) async fn answer_call<'a>(request: Head<'_>, body: Payload, prefix: &str, served: &'a Served) -> Answer<'a> {
+pub(super) async fn answer_call(request: Head<'_>, body: Payload, prefix: &str, served: &Served) -> Answer {
     let Served { node, state, .. } = served;
-    let under_way = state.begin();
+    let under_way = state.under_way.begin();
     let asking = request.begin();
     let (admitted, mut call) = match enter(request, prefix, node, state) {
         Ok(entered) => entered,
@@ -216,7 +216,7 @@ fn check_arrived(request: Head<'_>, call: &Call, node: &NodeHandle, form: Form) 
 }
 
 /// What is needed to answer a call that is run.
-pub(super) struct Performed<'a> {
+pub(super) struct Performed {
     /// The peer that keeps the connection open.
     keeper: Option<NodeAddr>,
     form: Form,
@@ -224,13 +224,13 @@ pub(super) struct Performed<'a> {
     /// Whether the request's body was large. The connection is then closed after the answer.
     large: bool,
     /// Dropped when the call is answered.
-    _held: (UnderWay<'a>, Option<RequestGuard>, Option<Charge>),
+    _held: (chinwag_actors::work::WorkToken, Option<RequestGuard>, Option<Charge>),
 }
 
 /// Marks the response to a call on a group or a service that the node does not have.
 pub(super) struct Unrouted;
 
-impl Performed<'_> {
+impl Performed {
     /// Answers the request of the call.
     pub(super) fn respond(self, reply: Reply, request: Head<'_>, served: &Served) -> HttpResponse {
         // a client that keeps its connection has to ask the load balancer again before this node ends
@@ -286,7 +286,7 @@ pub(super) async fn answer_other(
     served: &Rc<Served>,
 ) -> HttpResponse {
     let Served { node, state, .. } = &**served;
-    let _under_way = state.begin();
+    let _under_way = state.under_way.begin();
     let asking = request.begin();
     // an application has pages of its own for this
     if prefix.is_none()

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag_actors::{link::Callers, load::Fill, settings::Settings};
+use chinwag_actors::{link::Callers, load::Fill, settings::Settings, work::Work};
 use chinwag_protocol::{
     call::{CallContext, MAX_DEADLINE},
     identity::Sid,
@@ -42,7 +42,7 @@ pub(crate) struct ServerState {
     /// The beginning of the ids that the node gives to requests, which is its SID.
     pub ids: String,
     /// The number of requests that are being answered.
-    pub under_way: AtomicUsize,
+    pub under_way: Work,
     /// The longest time that a caller can set for a call.
     pub longest: Duration,
     /// The memory of bodies that have not arrived completely, of calls with large bodies, and of answers that are not read.
@@ -86,7 +86,7 @@ impl ServerState {
             peers: SlowClients::fitted(&limits, settings),
             limits,
             ids: format!("{sid}-"),
-            under_way: AtomicUsize::new(0),
+            under_way: Work::default(),
             longest: settings.longest_deadline.min(MAX_DEADLINE),
             connections: (Arc::default(), settings.connections),
             streams: (AtomicUsize::new(0), three_quarters(settings.connections.min(three_quarters(files)))),
@@ -110,12 +110,6 @@ impl ServerState {
         });
     }
 
-    /// Counts a request for as long as the result is kept.
-    pub(super) fn begin(&self) -> UnderWay<'_> {
-        self.under_way.fetch_add(1, Ordering::AcqRel);
-        UnderWay(&self.under_way)
-    }
-
     /// Returns how full the server is, as `status.get("load")` shows it.
     pub(crate) fn load(&self) -> Vec<(&'static str, Fill)> {
         let fill = |held: usize, most: usize| Fill { held: held as u64, most: most as u64 };
@@ -131,14 +125,5 @@ impl ServerState {
             ("http.slowBytes", fill(slow, most_slow)),
             ("http.peerBytes", fill(peers, most_peers)),
         ]
-    }
-}
-
-/// A request that is being answered.
-pub(super) struct UnderWay<'a>(&'a AtomicUsize);
-
-impl Drop for UnderWay<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::AcqRel);
     }
 }

@@ -46,7 +46,6 @@ use self::{
 };
 use super::membership::PublishedMembership;
 use crate::{
-    outbound::hubs::values::until_handed_over,
     request::{Request, Response, value},
     runtime::task::outlasting,
     wiring::{
@@ -55,6 +54,7 @@ use crate::{
         state::NodeState,
     },
 };
+use futures_util::future::join_all;
 
 /// The methods that peers can call.
 pub(crate) const METHODS: [&str; 11] =
@@ -145,7 +145,8 @@ impl Groups {
         Ok(Response::Later(Box::pin(async move {
             finishing.await?;
             if is_ordered {
-                until_handed_over(&wiring, &gid, deadline).await;
+                join_all(wiring.features.iter().filter_map(|feature| feature.after_edit(&wiring, &gid, deadline)))
+                    .await;
             }
             set.and_then(|set| if is_brief { value(set.len() as u64) } else { value(set.to_value()) })
         })))

@@ -90,7 +90,9 @@ impl Handler<RemoveOffer> for Routes {
             wiring.queues.flush(&offered.inlet);
             self.routes.offers.remove(&name);
             // not in the sender of this message, which may be dropped before it has the answer
-            wiring.monitors.note_end(&name, offered.end());
+            for feature in wiring.features.iter() {
+                feature.note_withdrawal(&name, offered.end());
+            }
         }
         self.routes.end(&name);
     }

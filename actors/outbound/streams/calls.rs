@@ -14,10 +14,9 @@ use futures_util::FutureExt as _;
 use tokio::time::Instant;
 
 use crate::{
-    cluster::calls::UnderWay,
     platform::transport::{CallTracker, Replier, Transport, Typed},
     request::{Request, Source},
-    runtime::supervise::Delivery,
+    runtime::{supervise::Delivery, work::WorkToken},
     wiring::{
         messages::DispatchPacked,
         node_wiring::NodeWiring,
@@ -150,7 +149,7 @@ struct TrackedCall {
     number: Option<u64>,
     to: Callee,
     copy: Option<Box<CallCopy>>,
-    _on_host: Option<UnderWay>,
+    _on_host: Option<WorkToken>,
 }
 
 /// What an end says of the way to the actor.

@@ -11,7 +11,7 @@ mod url;
 
 use std::{sync::Arc, time::Duration};
 
-use chinwag_protocol::sync::{Mutex, MutexGuard};
+use chinwag::actors::extension::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout};
 use tokio_postgres::{
     error::SqlState,

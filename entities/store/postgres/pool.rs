@@ -16,7 +16,7 @@
 
 use std::{collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
-use chinwag_protocol::sync::Mutex;
+use chinwag::actors::extension::Mutex;
 use tokio::{
     runtime::{Builder, Handle},
     sync::{Mutex as FairMutex, Notify, OwnedSemaphorePermit, Semaphore, oneshot, watch},

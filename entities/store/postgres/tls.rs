@@ -17,7 +17,7 @@ use std::{
     time::SystemTime,
 };
 
-use chinwag_protocol::sync::Mutex;
+use chinwag::actors::extension::Mutex;
 use openssl::{
     nid::Nid,
     pkey::PKey,

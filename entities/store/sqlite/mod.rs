@@ -12,7 +12,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use chinwag_protocol::{routing::mix, sync};
+use chinwag::actors::extension::{self, mix};
 use rusqlite::{Connection, ErrorCode, OpenFlags, OptionalExtension, TransactionBehavior, params};
 use tokio::{sync::Mutex, task::spawn_blocking};
 
@@ -87,9 +87,9 @@ struct File {
     path: PathBuf,
     inode: Option<u64>,
     /// It is `None` while the connections are closed.
-    sharing: sync::Mutex<Option<Sharing>>,
+    sharing: extension::Mutex<Option<Sharing>>,
     /// The place of the last one.
-    place: sync::Mutex<[u64; 2]>,
+    place: extension::Mutex<[u64; 2]>,
 }
 
 impl File {

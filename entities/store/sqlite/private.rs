@@ -4,7 +4,7 @@
 
 use std::{fs::OpenOptions, io, path::Path};
 
-use chinwag_protocol::sync::Mutex;
+use chinwag::actors::extension::Mutex;
 
 /// Closing a file drops every lock that the whole process has on it. So no store may open a file that another is still creating.
 static CREATING: Mutex<()> = Mutex::new(());

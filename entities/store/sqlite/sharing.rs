@@ -17,7 +17,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag_protocol::routing::mix;
+use chinwag::actors::extension::mix;
 use rusqlite::{Connection, ErrorCode, OpenFlags, TransactionBehavior};
 
 const DRAW: &str = "

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use chinwag::Group;
+use chinwag::{Group, actors::extension::mix};
 use chinwag_entities::{Context, Entities, Entity, GroupExt, Handle, Message, Store};
-use chinwag_protocol::routing::mix;
 use serde::{Deserialize, Serialize};
 
 /// Each station, and the next one. The circles have one, two and three stations.

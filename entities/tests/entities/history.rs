@@ -7,9 +7,8 @@ use std::{
     time::Duration,
 };
 
-use chinwag::{Group, Performed};
+use chinwag::{Group, Performed, actors::extension::mix};
 use chinwag_entities::{Context, Entities, Entity, GroupExt, Handle, Message, Store};
-use chinwag_protocol::routing::mix;
 use serde::{Deserialize, Serialize};
 use todc_utils::{Action, WGLChecker, specifications::Specification};
 

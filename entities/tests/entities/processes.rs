@@ -2,8 +2,7 @@
 
 use std::{cell::Cell, time::Duration};
 
-use chinwag::{Call, Gid, Node, NodeAddr, Value};
-use chinwag_protocol::routing::mix;
+use chinwag::{Call, Gid, Node, NodeAddr, Value, actors::extension::mix};
 use futures_util::future::{join, join_all};
 use nix::sys::signal::Signal;
 use tokio::time::sleep;

@@ -5,12 +5,11 @@
 
 use std::{cell::Cell, ops::Range, rc::Rc, sync::Arc, time::Duration};
 
-use chinwag::Phase;
+use chinwag::{Phase, actors::extension::mix};
 use chinwag_entities::{
     Store,
     store::{Backend, Change, DueRow, DueRows, MemoryStore, Pending, Row},
 };
-use chinwag_protocol::routing::mix;
 use chinwag_simulation::{GROUP, Net, Swarm};
 use tokio::time::sleep;
 

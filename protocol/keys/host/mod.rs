@@ -19,6 +19,7 @@ use self::records::{Arrival, FailedStart, PeerHost, Restoring, Returning, Stoppe
 use super::{
     listing::{Departures, KeyRange, ListingMark},
     names::hash_of,
+    parts::ArrivingState,
     view::{Standing, View},
     wire::{Answer, Question, Term},
 };
@@ -328,8 +329,7 @@ impl Host {
                     giver: from,
                     handover,
                     former_term: term,
-                    length,
-                    bytes: state.bytes().to_vec(),
+                    state: ArrivingState::new(length, state),
                     claims: BTreeSet::new(),
                     reading: None,
                 };

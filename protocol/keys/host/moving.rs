@@ -18,7 +18,10 @@ use super::{
 };
 use crate::{
     identity::Nid,
-    keys::wire::{Answer, Handover, MAX_PART_BYTES, MAX_STATE_BYTES, Question, Term},
+    keys::{
+        parts::{check_state_length, offered_part, part_at},
+        wire::{Answer, Handover, Question, Term},
+    },
     packed::Packed,
     value::Text,
 };
@@ -181,17 +184,10 @@ impl Host {
                 let why = stopped.refusal.clone().unwrap_or_else(|| NO_HEIR.to_owned());
                 self.stop_offering(time, key, handover, why);
             }
-            Some(_) if length > MAX_STATE_BYTES => {
-                self.stop_offering(
-                    time,
-                    key,
-                    handover,
-                    format!("it has {length} bytes, and may have {MAX_STATE_BYTES}"),
-                );
-            }
+            Some(_) if let Err(why) = check_state_length(length) => self.stop_offering(time, key, handover, why),
             Some(host) => {
                 let number = self.last_number + 1;
-                let state = if length > MAX_PART_BYTES { Bytes::new().into() } else { stopped.state.clone() };
+                let state = offered_part(&stopped.state);
                 self.unreadable.remove(key);
                 self.ask(host, Question::Take { key: key.clone(), number, term, birth, handover, length, state });
             }
@@ -244,9 +240,7 @@ impl Host {
     pub(super) fn part_of_state(&self, key: &Text, former_term: Term, offset: usize) -> Answer {
         match self.keys.get(key) {
             Some(HeldKey { term, phase: InstancePhase::Stopped(stopped), .. }) if *term == former_term => {
-                let state = Bytes::from(stopped.state.clone());
-                let rest = state.slice(offset.min(state.len())..);
-                Answer::Part(rest.slice(..MAX_PART_BYTES.min(rest.len())).into())
+                part_at(&stopped.state, offset)
             }
             _ => Answer::Refused,
         }

@@ -7,6 +7,7 @@ use std::{
 
 use crate::{
     identity::Nid,
+    keys::parts::ArrivingState,
     keys::wire::{Answer, Handover, Term},
     packed::Packed,
     value::Text,
@@ -75,8 +76,7 @@ pub(super) struct Arrival {
     pub handover: Handover,
     /// The term of the instance that has stopped.
     pub former_term: Term,
-    pub length: usize,
-    pub bytes: Vec<u8>,
+    pub state: ArrivingState,
     /// The tokens of its claims and of its `Read` that have no answer.
     pub claims: BTreeSet<u64>,
     pub reading: Option<u64>,

@@ -46,7 +46,7 @@ impl Host {
             Some(_) => Answer::Refused,
             None if !self.is_ready() || !is_in_rank => Answer::Refused,
             None if self.keys.len() >= self.config.max_keys => Answer::Full(self.config.max_keys as u64),
-            None if arrival.length > MAX_STATE_BYTES => Answer::Failed("the state is too large".to_owned()),
+            None if arrival.state.length() > MAX_STATE_BYTES => Answer::Failed("the state is too large".to_owned()),
             None => Answer::Later,
         };
         let Some(peer) = self.peers.get_mut(&giver) else { return Answer::Later };
@@ -71,9 +71,8 @@ impl Host {
         let Some(HeldKey { phase: InstancePhase::Arriving(arrival), .. }) = self.keys.get_mut(key) else { return };
         if arrival.reading == Some(token) {
             arrival.reading = None;
-            match part.map(Packed::bytes) {
-                Some(part) if !part.is_empty() => arrival.bytes.extend_from_slice(part),
-                _ => return self.abandon_arrival(key),
+            if !part.is_some_and(|part| arrival.state.add(part)) {
+                return self.abandon_arrival(key);
             }
         }
         arrival.claims.remove(&token);
@@ -86,7 +85,7 @@ impl Host {
             return;
         };
         let giver = arrival.giver;
-        if arrival.bytes.len() < arrival.length {
+        if let Some(offset) = arrival.state.missing() {
             if arrival.reading.is_some() {
                 return;
             }
@@ -94,11 +93,11 @@ impl Host {
                 return self.abandon_arrival(key);
             }
             arrival.reading = Some(self.last_number + 1);
-            let read = Question::Read { key: key.clone(), term: arrival.former_term, offset: arrival.bytes.len() };
+            let read = Question::Read { key: key.clone(), term: arrival.former_term, offset };
             self.ask(giver, read);
         } else if arrival.claims.is_empty() {
             let birth = *birth;
-            let state = Packed::from_vec(std::mem::take(&mut arrival.bytes));
+            let state = std::mem::take(&mut arrival.state).into_state();
             if arrival.handover == Handover::Final {
                 self.conclude_take(Some(giver), key, Answer::Taken);
                 self.outputs.push_back(Output::Changed(key.clone()));

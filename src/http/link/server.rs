@@ -2,7 +2,6 @@
 
 use std::{
     rc::Rc,
-    sync::atomic::Ordering,
     task::{Context, Poll},
 };
 
@@ -27,8 +26,8 @@ pub(in crate::http) struct ServedLink {
     /// The memory of unfinished messages and of answers that wait.
     held: Option<Held>,
     asking: Option<RequestGuard>,
-    /// Whether the link counts among the requests that are being answered.
-    is_busy: bool,
+    /// Set while the link has calls under way.
+    busy: Option<chinwag_actors::work::WorkToken>,
     is_over: bool,
 }
 
@@ -51,7 +50,7 @@ impl ServedLink {
             close: Some(CloseCode::Protocol.into()),
         };
         let serving = Serving::new(state.limits.for_transfers().bytes, state.longest, state.callers.clone());
-        ServedLink { serving, socket, idle: Idle::new(), held: None, asking, is_busy: false, is_over: false }
+        ServedLink { serving, socket, idle: Idle::new(), held: None, asking, busy: None, is_over: false }
     }
 
     pub(super) fn reader(&mut self) -> &mut Reader {
@@ -86,9 +85,10 @@ impl ServedLink {
                 None
             }
             Poll::Ready(None) => Some(self.socket.close.take()),
-            Poll::Pending => {
-                self.idle.is_over(task, self.socket.batches, self.is_busy).then(|| Some(CloseCode::Normal.into()))
-            }
+            Poll::Pending => self
+                .idle
+                .is_over(task, self.socket.batches, self.busy.is_some())
+                .then(|| Some(CloseCode::Normal.into())),
         };
         if let Some(reason) = close {
             Parser::write_close(&mut frames, reason, false);
@@ -99,16 +99,11 @@ impl ServedLink {
 
     /// Tells the connection and a server that stops whether the link has calls under way.
     fn set_busy(&mut self, is_busy: bool) {
-        if std::mem::replace(&mut self.is_busy, is_busy) != is_busy {
+        if self.busy.is_some() != is_busy {
             if let Some(asking) = &self.asking {
                 asking.set_busy(is_busy);
             }
-            let under_way = &self.socket.caller.state.under_way;
-            if is_busy {
-                under_way.fetch_add(1, Ordering::AcqRel)
-            } else {
-                under_way.fetch_sub(1, Ordering::AcqRel)
-            };
+            self.busy = if is_busy { Some(self.socket.caller.state.under_way.begin()) } else { None };
         }
     }
 }
