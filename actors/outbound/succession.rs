@@ -125,8 +125,8 @@ impl Locator for SingletonLocator {
         })
     }
 
-    fn too_late(&self) -> CallError {
+    fn too_late(&self, refusal: Option<&CallError>) -> CallError {
         let why = format!("no member has started the singleton {} of {} in time", self.name, self.gid);
-        CallError::new(ErrorKind::NoOffer, why)
+        refusal.cloned().unwrap_or_else(|| CallError::new(ErrorKind::NoOffer, why))
     }
 }

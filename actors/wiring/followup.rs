@@ -26,7 +26,7 @@ impl NodeWiring {
             let Some(peer) = of_instance.or(peer) else { continue };
             let list = self.traffic.outboxes.streams.of(peer, listing.thread, listing.class);
             let queue = QueueRef { outbox: outbox.clone(), index: listing.index };
-            if list.add(Listed { queue, next: listing.next, has_backlog: listing.has_backlog }) {
+            if list.add(Listed { queue, next: listing.next }) {
                 tasks.start_stream(self, list);
             }
         }

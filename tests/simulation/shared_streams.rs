@@ -1,4 +1,4 @@
-//! The stream that the unnamed actors of a node share, and the threads on which these run.
+//! The stream that the actors of a node share, and the threads on which these run.
 
 use std::{cell::RefCell, rc::Rc, time::Duration};
 
@@ -75,7 +75,7 @@ impl Opened {
 
     async fn many(net: &Net, count: usize) -> Vec<Opened> {
         let opened = join_all((0..count).map(|_| Opened::new(net))).await;
-        // this opens the shared stream
+        // this opens the stream
         opened[0].address.do_send(Order::Hang(Duration::ZERO)).unwrap();
         net.advance(SECOND).await;
         opened
@@ -182,7 +182,6 @@ fn a_call_behind_shared_messages_leaves_at_once_and_nothing_later_passes_it() {
         net.advance(3 * SECOND).await;
         address.do_send(line(5)).unwrap();
         net.advance(SECOND).await;
-        // by now the session is back in the shared stream
         let began = net.now();
         address.do_send(line(6)).unwrap();
         address.send(line(7)).await.unwrap();
@@ -197,16 +196,38 @@ fn a_call_behind_shared_messages_ends_at_its_deadline_while_their_node_is_silent
         let sessions = Opened::many(&net, 1).await;
         let address = sessions[0].address.with_deadline(SECOND);
         net.pause(0);
-        address.do_send(line(0)).unwrap();
+        // these are more than the credit of an idle actor, so both calls wait in the outbox
+        for number in 0..5 {
+            address.do_send(Line(number, "x".repeat(40_000))).unwrap();
+        }
         net.advance(ONE_WAY).await;
-        // the first call is too long to follow, so both wait in the outbox
         let began = net.now();
-        let calls = join_all([address.send(Line(1, "x".repeat(300_000))), address.send(line(2))]).await;
+        let calls = join_all([address.send(Line(5, "x".repeat(300_000))), address.send(line(6))]).await;
         assert!(calls.iter().all(|call| call.as_ref().is_err_and(|why| why.kind == ErrorKind::Busy)), "{calls:?}");
         assert!(net.now() - began < SECOND + ONE_WAY);
         net.resume(0);
-        address.do_send(line(1)).unwrap();
-        assert!(net.until(5 * SECOND, |_| sessions[0].has_all(2)).await);
+        address.do_send(line(5)).unwrap();
+        assert!(net.until(5 * SECOND, |_| sessions[0].has_all(6)).await);
+    });
+}
+
+#[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+fn a_call_that_has_left_behind_messages_ends_at_its_deadline_and_overtakes_none() {
+    run(two_nodes(), async |net| {
+        let sessions = Opened::many(&net, 1).await;
+        let address = sessions[0].address.with_deadline(SECOND);
+        net.pause(0);
+        address.do_send(line(0)).unwrap();
+        let began = net.now();
+        let why = address.send(Line(1, "x".repeat(300_000))).await.unwrap_err();
+        assert_eq!(why.kind, ErrorKind::DeadlineExceeded);
+        assert!(net.now() - began < SECOND + ONE_WAY);
+        address.do_send(line(2)).unwrap();
+        net.resume(0);
+        assert!(net.until(5 * SECOND, |_| sessions[0].session.0.borrow().contains(&2)).await);
+        let numbers = sessions[0].session.0.take();
+        assert!(numbers == [0, 1, 2] || numbers == [0, 2], "{numbers:?}");
     });
 }
 

@@ -153,12 +153,12 @@ struct TrackedCall {
 }
 
 /// What an end says of the way to the actor.
-#[derive(Clone, Copy, PartialEq, Eq)]
 enum Evidence {
     Nothing,
     /// No answer has come, so the call may still be leaving.
     Silence,
-    InstanceIsGone,
+    /// The instance is gone, as this refusal says.
+    InstanceIsGone(Box<CallError>),
 }
 
 impl TrackedCall {
@@ -167,17 +167,22 @@ impl TrackedCall {
         let TrackedCall { wiring, queue: QueueRef { outbox, index }, to, .. } = &*self;
         let bounds = wiring.traffic.outboxes.bounds;
         let mut state = outbox.lock();
-        if let (Evidence::InstanceIsGone, Callee::Instance(instance)) = (evidence, to) {
+        if let (Evidence::InstanceIsGone(_), Callee::Instance(instance)) = (&evidence, to) {
             state.leave(instance);
         }
         let Some(queue) = state.queues.get_mut(*index) else { return };
         if let CallEnd::Returned(call) = &mut end {
             queue.readmit_call(call, bounds);
         }
-        queue.has_abandoned_call |= evidence == Evidence::Silence;
+        queue.has_abandoned_call |= matches!(evidence, Evidence::Silence);
         queue.frames.end_call(number, end);
         let followup = match evidence {
-            Evidence::InstanceIsGone => state.advance_all(&wiring.time, bounds),
+            Evidence::InstanceIsGone(refusal) => {
+                if let Some(routing) = &mut state.routing {
+                    routing.refusal = Some(refusal);
+                }
+                state.advance_all(&wiring.time, bounds)
+            }
             Evidence::Nothing | Evidence::Silence => state.advance(*index, &wiring.time, bounds),
         };
         drop(state);
@@ -199,7 +204,7 @@ impl CallTracker for TrackedCall {
         if let Some(copy) = self.copy.take_if(|_| is_moving || why.is_refused_as(&ErrorKind::Stale)) {
             let CallCopy { call, message, deadline } = *copy;
             let call = Box::new(QueuedCall { call, message, deadline, replier, waiting: None });
-            let evidence = if is_moving { Evidence::InstanceIsGone } else { Evidence::Nothing };
+            let evidence = if is_moving { Evidence::InstanceIsGone(Box::new(why)) } else { Evidence::Nothing };
             return self.note_end(CallEnd::Returned(call), evidence);
         }
         match why.performed() {

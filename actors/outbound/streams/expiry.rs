@@ -70,7 +70,7 @@ fn sweep(
 /// Returns the error of a call that has not left in time.
 pub(super) fn too_late(state: &OutboxState, outbox: &Outbox, peer: Option<Peer<'_>>) -> CallError {
     let destination = match (&state.routing, peer) {
-        (Some(routing), _) if !state.is_open() => return routing.locator.too_late(),
+        (Some(routing), _) if !state.is_open() => return routing.locator.too_late(routing.refusal.as_deref()),
         (Some(routing), _) => {
             let (gid, name) = routing.locator.name();
             format!("{name} of {gid}")

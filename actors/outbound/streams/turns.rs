@@ -10,7 +10,7 @@ use std::{
 
 use chinwag_protocol::stream::Next;
 
-use crate::wiring::outboxes::{Listed, QueueRef, StreamList};
+use crate::wiring::outboxes::{Listed, Queue, QueueRef, StreamList};
 
 /// The longest pause between two probes of a queue, and what each other queue that probes adds to it. Both are guesses.
 const MAX_PROBE_PAUSE: Duration = Duration::from_millis(100);
@@ -19,7 +19,7 @@ const PAUSE_PER_PROBE: Duration = Duration::from_micros(100);
 /// The queues of a stream that have something to send, or will have.
 #[derive(Default)]
 pub(super) struct Turns {
-    /// Those that wait for a part.
+    /// Those that wait for a part. Each begins among the light ones, and is sorted at its turn, because its letters pile up meanwhile.
     light: VecDeque<QueueRef>,
     backlogged: VecDeque<QueueRef>,
     prefers_backlog: bool,
@@ -39,10 +39,9 @@ impl Turns {
     /// Takes the queues that have been listed since the last call.
     pub(super) fn take_listed(&mut self, list: &StreamList) {
         list.take_listed(&mut self.arrived);
-        for Listed { queue, next, has_backlog } in self.arrived.drain(..) {
+        for Listed { queue, next } in self.arrived.drain(..) {
             match next {
                 Next::Call | Next::CallBehindLetters => self.calling.push(queue),
-                Next::Letters if has_backlog => self.backlogged.push_back(queue),
                 Next::Letters | Next::Probe => self.light.push_back(queue),
             }
         }
@@ -62,14 +61,16 @@ impl Turns {
         self.prefers_backlog = !self.prefers_backlog;
     }
 
-    fn line(&mut self) -> &mut VecDeque<QueueRef> {
-        let takes_backlog = self.light.is_empty() || (self.prefers_backlog && !self.backlogged.is_empty());
-        if takes_backlog { &mut self.backlogged } else { &mut self.light }
-    }
-
     /// Returns the queue that has the next part.
     pub(super) fn next_part(&mut self) -> Option<QueueRef> {
-        self.line().pop_front()
+        while !self.prefers_backlog || self.backlogged.is_empty() {
+            match self.light.pop_front() {
+                Some(queue) if has_backlog(&queue) => self.backlogged.push_back(queue),
+                Some(queue) => return Some(queue),
+                None => break,
+            }
+        }
+        self.backlogged.pop_front()
     }
 
     /// Lets a queue keep its turn, because its letters have not fitted into a post.
@@ -118,4 +119,8 @@ impl Turns {
         all.extend(std::mem::take(&mut self.probes).into_values());
         all
     }
+}
+
+fn has_backlog(QueueRef { outbox, index }: &QueueRef) -> bool {
+    outbox.lock().queues.get(*index).is_some_and(Queue::has_backlog)
 }

@@ -89,7 +89,7 @@ impl Locator for KeyLocator {
             let located = tokio::select! {
                 biased;
                 located = locate(&wiring, &self.name, may_start) => located?,
-                () = self.until_given_up(&wiring) => return Err(self.too_late()),
+                () = self.until_given_up(&wiring) => return Err(self.too_late(None)),
             };
             let not_running = || {
                 CallError::new(ErrorKind::NoOffer, format!("{} does not run", self.name))
@@ -99,7 +99,7 @@ impl Locator for KeyLocator {
         })
     }
 
-    fn too_late(&self) -> CallError {
+    fn too_late(&self, _: Option<&CallError>) -> CallError {
         let why = format!(
             "{} has got no instance in time: it is starting or moving, or its host waits for a member; if that lasts, `chinwag doctor` says why",
             self.name

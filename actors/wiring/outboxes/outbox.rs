@@ -28,9 +28,6 @@ use crate::{
 /// After how long a call that waits is first checked for a caller that has given up. A guess.
 const FIRST_SWEEP: Duration = Duration::from_millis(50);
 
-/// The memory of waiting letters from which on a queue has a backlog. A guess: more than a few lines of a chat.
-const BACKLOG_BYTES: usize = 4 << 10;
-
 /// The queues of the messages to one destination.
 pub(crate) struct Outbox {
     /// The name of the actor, or of a destination that moves.
@@ -83,7 +80,6 @@ pub(crate) struct Followup {
 pub(crate) struct Listing {
     pub index: usize,
     pub next: Next,
-    pub has_backlog: bool,
     pub class: SizeClass,
     pub thread: Option<Arc<SendingThread>>,
     /// `None` for a destination that does not move.
@@ -308,9 +304,8 @@ impl OutboxState {
             let instance = self.instance_of(index).cloned();
             let queue = &mut self.queues[index];
             queue.listed = Some(next);
-            let has_backlog = queue.waiting_bytes() > BACKLOG_BYTES;
             let thread = queue.thread.clone();
-            followup.listings.push(Listing { index, next, has_backlog, class: queue.class, thread, instance });
+            followup.listings.push(Listing { index, next, class: queue.class, thread, instance });
         }
         // a stream sends the calls that it is asked for at once
         let queue = &mut self.queues[index];
@@ -335,6 +330,9 @@ impl OutboxState {
                 queue.stuck = None;
                 queue.has_earned_credit = false;
             }
+        }
+        if routing.refusal.is_some() && queues.iter().all(Queue::is_idle) {
+            routing.refusal = None;
         }
         let need = match routing.route {
             Route::Open(_) => None,

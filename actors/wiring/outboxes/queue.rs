@@ -20,6 +20,9 @@ use crate::{limits::limiter::Limiter, settings::Settings};
 /// How many bytes may wait in a queue until `tell` and `spread` wait, too. A guess: several batches.
 const MAX_QUEUED_BYTES: usize = 1 << 20;
 
+/// The memory of waiting letters from which on a queue has a backlog. A guess: more than a few lines of a chat.
+const BACKLOG_BYTES: usize = 4 << 10;
+
 /// How many calls on one peer, or on one actor of it, there can be.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CallBounds {
@@ -120,6 +123,10 @@ impl Queue {
     pub(crate) fn waiting_bytes(&self) -> usize {
         let weight = self.frames.waiting_weight();
         weight.bytes + weight.count * LETTER_BYTES
+    }
+
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.waiting_bytes() > BACKLOG_BYTES
     }
 
     pub(crate) fn push_letters(&mut self, letters: Outgoing) {

@@ -38,8 +38,8 @@ pub(crate) trait Locator: Any + Send + Sync {
     /// Waits for the instance that gets a message for a method. An error ends the first messages that ask the same.
     fn locate(self: Arc<Self>, method: &str) -> BoxFuture<'static, Result<Instance, CallError>>;
 
-    /// Returns the error of a call that has had no instance within its deadline.
-    fn too_late(&self) -> CallError;
+    /// Returns the error of a call that has had no instance within its deadline. `refusal` is the last one that a call has met.
+    fn too_late(&self, refusal: Option<&CallError>) -> CallError;
 
     /// Returns the error of an instance in the words that the caller knows.
     fn explain(&self, _instance: &Instance, why: CallError) -> CallError {
@@ -89,11 +89,21 @@ pub(crate) struct Routing {
     pub change: Option<oneshot::Sender<()>>,
     /// The memory of the task and its question, while the messages of a paced sender wait for them.
     pub charge: Option<Permit>,
+    /// Why an instance has last refused a call. It is kept until the outbox is idle.
+    pub refusal: Option<Box<CallError>>,
 }
 
 impl Routing {
     pub(super) fn new(locator: Arc<dyn Locator>) -> Routing {
-        Routing { locator, route: Route::Unknown(None), need: None, has_task: false, change: None, charge: None }
+        Routing {
+            locator,
+            route: Route::Unknown(None),
+            need: None,
+            has_task: false,
+            change: None,
+            charge: None,
+            refusal: None,
+        }
     }
 }
 

@@ -31,7 +31,6 @@ pub(crate) struct QueueRef {
 pub(crate) struct Listed {
     pub queue: QueueRef,
     pub next: Next,
-    pub has_backlog: bool,
 }
 
 /// A post without an answer.

@@ -96,6 +96,21 @@ fn the_heir_of_a_singleton_passes_the_state_on_if_it_drains_before_its_start() {
     });
 }
 
+#[test]
+fn a_send_to_a_singleton_that_moves_takes_its_place_although_nobody_polls_it() {
+    with_hub(1, async |net, journal, hub| {
+        hub.any().send(Say(0, 0)).await.unwrap();
+        hub.any().do_send(Linger(3 * SECOND)).unwrap();
+        net.advance(SECOND / 10).await;
+        net.drain(journal.hosts_of(&net, "")[0]);
+        net.advance(SECOND).await;
+        let first = hub.any().send(Say(0, 1));
+        hub.any().do_send(Say(0, 2)).unwrap();
+        assert_eq!(hub.any().send(Say(0, 3)).await, Ok(4));
+        assert_eq!(first.await, Ok(2));
+    });
+}
+
 /// The version that the nodes of a run have when they start.
 #[derive(Default)]
 struct Release(Cell<u32>);
