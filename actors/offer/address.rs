@@ -63,8 +63,8 @@ use crate::handle::NodeHandle;
 /// `on`, `recipient()` and `address_of`, and `RemoteAddr`.
 ///
 /// - If an actor has two names, or a name and an address from `address_of`, the order holds for each name or address separately.
-/// - `send` queues its message when you call it, not when its future is polled. A message of up to 256 KiB leaves at once, even if it
-///   follows one-way messages.
+/// - `send` queues its message when you call it, not when its future is polled. It leaves with the one-way messages before it, and
+///   waits for no answer to these.
 /// - The order holds when a link falls silent or is replaced. A message whose sender has given up does not arrive after a later one.
 /// - A large message does not hold up messages for other actors.
 ///

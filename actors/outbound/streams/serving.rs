@@ -29,6 +29,10 @@ use crate::{
 /// No path explains less than this lag, so a shorter one needs no look at the path.
 const MIN_STUCK_LAG: Duration = Duration::from_millis(20);
 
+/// The probes of an actor that hangs get rarer: their pause grows to this fraction of the stall, and up to this time. Both are guesses.
+const STALL_PER_PAUSE: u32 = 32;
+const MAX_STALLED_PAUSE: Duration = Duration::from_secs(2);
+
 /// A stream at one moment.
 pub(super) struct Serving<'a> {
     pub wiring: &'a Arc<NodeWiring>,
@@ -244,7 +248,8 @@ impl Serving<'_> {
             if has_ended {
                 lost.extend(frames.extract(|item| matches!(item, Item::Letters(_))));
             }
-            let probe_at = frames.plan_probe(self.now, longest_pause);
+            let for_stall = (frames.lag(self.now) / STALL_PER_PAUSE).min(MAX_STALLED_PAUSE);
+            let probe_at = frames.plan_probe(self.now, longest_pause.max(for_stall));
             self.look_at_lag(&mut state.queues[*index], actor);
             match (why, &instance) {
                 (Some(why), Some(instance)) if is_gone(&why) => state.leave(instance),
