@@ -289,7 +289,7 @@ impl<L: Letters, C, M> SendQueue<L, C, M> {
     /// Returns what may leave now. At most `most_calls` calls are under way.
     pub fn next(&self, now: Duration, most_calls: usize) -> Option<Next> {
         if self.halted_at.is_some() {
-            return None;
+            return (self.awaits_later_letters() && self.needs_probe(now)).then_some(Next::Probe);
         }
         match self.front() {
             Some(Frame::Letters(_)) if self.has_credit(now) => Some(Next::Letters),
@@ -299,6 +299,11 @@ impl<L: Letters, C, M> SendQueue<L, C, M> {
             Some(Frame::Call(_)) => Some(Next::CallBehindLetters),
             Some(Frame::Letters(_)) | None => None,
         }
+    }
+
+    /// Returns whether a frame has come back while later letters wait at the receiver. These may yet be passed, or come back, too.
+    fn awaits_later_letters(&self) -> bool {
+        self.waiting.front().zip(self.sent.back()).is_some_and(|((first, _), last)| *first < last.number)
     }
 
     /// Returns whether further letters may leave.
@@ -394,9 +399,6 @@ impl<L: Letters, C, M> SendQueue<L, C, M> {
         let start =
             if fate == PartFate::AllReturned { 0 } else { self.sent.partition_point(|sent| sent.place < place) };
         if fate == PartFate::Taken {
-            if let Some(last) = self.sent.range(start..end).next_back() {
-                self.run_until = self.run_until.max(last.number + 1);
-            }
             return Vec::new();
         }
         // the receiver refuses what follows, whether or not these letters go back
@@ -417,6 +419,9 @@ impl<L: Letters, C, M> SendQueue<L, C, M> {
 
     /// Gives up the letters that wait at the receiver, because their stream has ended.
     pub fn give_up_sent(&mut self) -> Vec<L> {
+        if let Some(last) = self.sent.back() {
+            self.run_until = self.run_until.max(last.number + 1);
+        }
         self.sent_weight = Weight::default();
         self.forget_receiver();
         self.sent.drain(..).map(|sent| sent.letters).collect()
@@ -443,7 +448,7 @@ impl<L: Letters, C, M> SendQueue<L, C, M> {
     /// later message may have run. That happens only to calls: a receiver takes nothing behind letters that it lacks.
     pub fn resume(&mut self) -> Vec<C> {
         let Some(first) = self.halted_at else { return Vec::new() };
-        if self.parts > 0 || self.calls.iter().any(|call| *call > first) {
+        if self.parts > 0 || self.calls.iter().any(|call| *call > first) || self.awaits_later_letters() {
             return Vec::new();
         }
         self.halted_at = None;
