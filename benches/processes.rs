@@ -38,7 +38,7 @@ const LONGEST_SPREAD: Duration = Duration::from_secs(10);
 const SETTLING: Duration = Duration::from_secs(2);
 
 /// How long the benchmark waits at the end for messages that are performed again.
-const AFTERMATH: Duration = Duration::from_secs(1);
+const SETTLING_TIME: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
     support::main("One gossip message to 100 processes.", |options| {
@@ -89,7 +89,7 @@ async fn measure(options: Options) -> Report {
             counted[heard as usize] += 1;
         }
     };
-    let _ = tokio::time::timeout(AFTERMATH, more).await;
+    let _ = tokio::time::timeout(SETTLING_TIME, more).await;
     let cost = (spent() - before).as_secs_f64() * 1e3 / messages as f64;
     cluster.stop().await;
     asking.stop().await;

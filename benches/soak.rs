@@ -50,7 +50,7 @@ const CORRECTION: f64 = 0.9;
 
 /// How long the node gets twice the rate, and how long it is watched afterwards.
 const OVERLOAD: Duration = Duration::from_secs(10);
-const AFTERMATH: Duration = Duration::from_secs(10);
+const RECOVERY_TIME: Duration = Duration::from_secs(10);
 
 /// The recovery that fails the run. The target is a second, and a shared machine can pause for longer.
 const TOO_SLOW: Duration = Duration::from_secs(5);
@@ -244,10 +244,10 @@ async fn measure(common: Common, soak: Soak) -> Report {
         // the calls that are under way when the rate falls are part of what the node recovers from
         let (twice, (at_its_end, after)) = tokio::join!(subject.offer(2.0 * rate, OVERLOAD), async {
             tokio::time::sleep(OVERLOAD).await;
-            tokio::join!(subject.held(), subject.offer(lower, AFTERMATH))
+            tokio::join!(subject.held(), subject.offer(lower, RECOVERY_TIME))
         });
         rows.push(row("twice the rate", &twice, OVERLOAD, at_its_end));
-        rows.push(row(name, &after, AFTERMATH, subject.held().await));
+        rows.push(row(name, &after, RECOVERY_TIME, subject.held().await));
         let [accepts, recovery] = [f64::INFINITY, normal].map(|milliseconds| after.recovery(milliseconds));
         recoveries.push(vec![words(name), count(accepts.as_millis() as u64), count(recovery.as_millis() as u64)]);
         report.check(twice.count(Outcome::Busy) > 0, "twice the rate was no overload");

@@ -226,7 +226,8 @@ pub fn links(bytes: &[u8]) {
     packed(&Packed::blob(|head| [&head[..], bytes].concat()));
     let mut node = Frames::new(LONGEST);
     let mut caller = CallerEnd::new(Duration::ZERO, LONGEST);
-    caller.flush(Duration::ZERO, link::Lane::default(), Duration::ZERO, ());
+    let call = Call::new(Gid::local(), "status", "get", Vec::new());
+    caller.call(Duration::ZERO, None, link::Parcel::of_values(&call, "[]".into()), ());
     for _ in 0..2 {
         let answered = caller.receive(Duration::ZERO, bytes.to_vec().into(), |(), _| {});
         if answered.is_err() {

@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 pub const MAX_CREDIT: usize = 4 << 20;
 
 /// The credit of a stream that has been idle. A guess: several times the first window of TCP.
-const FIRST_CREDIT: usize = 64 << 10;
+pub(crate) const FIRST_CREDIT: usize = 64 << 10;
 
 /// The most batches under way, unless the next one is full. A guess: a steady trickle of single messages reaches it only beyond a
 /// thousand a second at 100 ms.

@@ -271,10 +271,6 @@ impl<T: Transport + 'static> Transport for FaultyTransport<T> {
         self.transport.links()
     }
 
-    fn flush(&self, to: &NodeAddr, lane: Lane, replier: Replier) {
-        self.transport.flush(to, lane, replier);
-    }
-
     fn resolve(&self, host: &str, port: u16) -> TransportFuture<Result<Vec<NodeAddr>, CallError>> {
         self.transport.resolve(host, port)
     }

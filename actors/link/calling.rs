@@ -49,9 +49,6 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 const PAUSE_IF_UNSUPPORTED: Duration = Duration::from_secs(10);
 const PAUSE_IF_REFUSED: Duration = Duration::from_secs(1);
 
-/// The deadline of a flush: the longest that a node grants by default.
-const FLUSH_DEADLINE: Duration = Duration::from_mins(1);
-
 /// What has become of a call that needs no order.
 #[derive(Debug)]
 pub enum Carried<I> {
@@ -305,14 +302,6 @@ impl<N: Network> Links<N> {
                 link.send(UnsentContent::Message(typed), time_left, replier);
             }
             None => self.0.network.send_plain(to, typed, replier),
-        }
-    }
-
-    /// Replies once the peer has begun with the messages of a lane.
-    pub fn flush(&self, to: &NodeAddr, lane: Lane, replier: Replier) {
-        match self.0.find(to) {
-            Some(link) => link.send(UnsentContent::Flush(lane), FLUSH_DEADLINE, replier),
-            None => replier.reply(Ok(Bytes::new())),
         }
     }
 }

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::NodeAddr,
-    link::{CallerEnd, Ended, Health, Lane, Parcel, Succession},
+    link::{CallerEnd, Ended, Health, Parcel, Succession},
 };
 use futures_util::task::AtomicWaker;
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
@@ -58,7 +58,6 @@ pub(super) struct UnsentItem {
 #[allow(clippy::large_enum_variant, reason = "few calls wait")]
 pub(super) enum UnsentContent {
     Message(Typed),
-    Flush(Lane),
     /// A call that needs no order. Its caller is told when it can go on.
     Call,
 }
@@ -99,7 +98,6 @@ impl<I> Link<I> {
     fn write(&self, now: Duration, what: UnsentContent, time_left: Duration, replier: Replier) {
         match what {
             UnsentContent::Call => replier.reply(Ok(Bytes::new())),
-            UnsentContent::Flush(lane) => self.end.borrow_mut().flush(now, lane, time_left, replier),
             UnsentContent::Message(Typed { mut call, message, lane }) => {
                 call.context.time_left = time_left;
                 let parcel = Parcel { call, body: message.into(), is_packed: true };

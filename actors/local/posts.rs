@@ -28,10 +28,6 @@ use crate::{
 /// How long the answer to a post waits for the parts that go through the inbox. Their sender has to probe for those that take longer. A guess.
 const PASSING_TIME: Duration = Duration::from_millis(10);
 
-/// The credit of a stream while the inbox is full. Each part is refused by itself, so this takes no room. Without credit, a message for an
-/// idle actor would wait for the answer to the probes of other queues.
-const LEAST_CREDIT: usize = 64 << 10;
-
 /// Receives one-way messages.
 pub(super) struct Posts {
     pub state: Rc<NodeState>,
@@ -97,7 +93,7 @@ impl Posts {
     }
 
     fn answer(&self, client: Client, post: (u32, Option<u64>), noted: &[(u8, Text)]) -> Result<String, CallError> {
-        let room = self.state.budgets.message_bytes.room(client_of(client, "")).max(LEAST_CREDIT);
+        let room = self.state.budgets.message_bytes.room(client_of(client, ""));
         let actors = noted.iter().map(|(part, actor)| (*part, actor.as_str()));
         let answer = self.inbox.pipeline.streams.borrow().answer(self.state.now(), post, actors, room);
         answer.map(|answer| write_answer(&answer)).map_err(out_of_turn)

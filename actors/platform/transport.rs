@@ -105,11 +105,6 @@ pub trait Transport {
         Vec::new()
     }
 
-    /// Replies once the peer has begun with the messages that were sent in this lane.
-    fn flush(&self, _to: &NodeAddr, _lane: Lane, replier: Replier) {
-        replier.reply(Ok(Bytes::new()));
-    }
-
     /// Makes a request of gossip or membership, as the call that carries it. A transport between nodes of one process can
     /// hand over the request itself.
     fn ask(&self, to: &NodeAddr, request: peer::Outgoing, time_left: Duration) -> TransportFuture<peer::Reply> {

@@ -9,7 +9,7 @@ use super::{
     message::{MessageHead, NOTICE, Parcel, Succession, read_answer},
 };
 use crate::{
-    call::{CallError, MAX_DEADLINE},
+    call::{Call, CallError, MAX_DEADLINE},
     pause,
     value::Text,
 };
@@ -196,8 +196,7 @@ impl<T> CallerEnd<T> {
     /// Sends a call in a lane, or without an order.
     pub fn call(&mut self, now: Duration, lane: Option<Lane>, parcel: Parcel, caller: T) {
         let names = [parcel.call.service.clone(), parcel.call.method.clone()];
-        let time_left = parcel.call.context.time_left;
-        let (id, lane) = self.begin(now, lane, time_left, parcel.call.is_transfer(), Ended { caller, names });
+        let (id, lane) = self.begin(now, lane, &parcel.call, Ended { caller, names });
         parcel.write(&mut self.frames, lane, id);
     }
 
@@ -212,32 +211,13 @@ impl<T> CallerEnd<T> {
         parcel.write(&mut self.frames, Lane::own(NOTICE), NOTICE);
     }
 
-    /// Asks for an empty answer, which shows that the earlier calls of a lane have begun.
-    pub fn flush(&mut self, now: Duration, lane: Lane, time_left: Duration, caller: T) {
-        let is_transfer = false;
-        let (id, lane) = self.begin(
-            now,
-            Some(lane),
-            time_left,
-            is_transfer,
-            Ended { caller, names: ["link".into(), "ping".into()] },
-        );
-        self.frames.push(lane, id, &MessageHead::Ping { id }, Bytes::new());
-    }
-
     fn next_id(&mut self) -> u32 {
         self.last_id = self.last_id.checked_add(1).unwrap_or(NOTICE + 1);
         self.last_id
     }
 
-    fn begin(
-        &mut self,
-        now: Duration,
-        lane: Option<Lane>,
-        time_left: Duration,
-        is_transfer: bool,
-        ended: Ended<T>,
-    ) -> (u32, Lane) {
+    fn begin(&mut self, now: Duration, lane: Option<Lane>, call: &Call, ended: Ended<T>) -> (u32, Lane) {
+        let time_left = call.context.time_left;
         let id = self.next_id();
         let is_ordered = lane.is_some();
         let deadline = now + time_left;
@@ -245,7 +225,7 @@ impl<T> CallerEnd<T> {
         if self.pending.is_empty() {
             self.last_progress = now;
         }
-        let transfer = is_transfer.then_some((time_left, now + MAX_DEADLINE));
+        let transfer = call.is_transfer().then_some((time_left, now + MAX_DEADLINE));
         self.pending.push_back(Pending { id, ended, lane, is_ordered, began: now, deadline, transfer });
         self.is_hot = now.saturating_sub(self.last_call) < SHARED_TIMER_WINDOW;
         self.last_call = now;

@@ -20,6 +20,14 @@ const LETTER_WEIGHT: usize = 64;
 /// The shortest pause before a probe. The pause is half of the time since the last progress.
 const MIN_PROBE_PAUSE: Duration = Duration::from_millis(1);
 
+/// The longest pause between two probes of a queue, and what each other queue of its stream that probes adds to it. Both are guesses.
+const MAX_PROBE_PAUSE: Duration = Duration::from_millis(100);
+const PAUSE_PER_PROBE: Duration = Duration::from_micros(100);
+
+/// The probes of an actor that hangs get rarer still: their pause grows to this fraction of the stall, and up to this time. Both are guesses.
+const STALL_PER_PAUSE: u32 = 32;
+const MAX_STALLED_PAUSE: Duration = Duration::from_secs(2);
+
 /// A number of letters, and the bytes of their messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Weight {
@@ -464,13 +472,15 @@ impl<L: Letters, C, M> SendQueue<L, C, M> {
         overtaken
     }
 
-    /// Decides after a receipt when the queue probes next, unless it has no reason to. The pause lasts `longest` at the most.
-    pub fn plan_probe(&mut self, now: Duration, longest: Duration) -> Option<Duration> {
+    /// Decides after a receipt when the queue probes next, unless it has no reason to. Its stream has planned `other_probes` already.
+    pub fn plan_probe(&mut self, now: Duration, other_probes: usize) -> Option<Duration> {
+        let beside_others = MAX_PROBE_PAUSE + PAUSE_PER_PROBE * u32::try_from(other_probes).unwrap_or(u32::MAX);
+        let longest = beside_others.max((self.lag(now) / STALL_PER_PAUSE).min(MAX_STALLED_PAUSE));
         if self.waiting_weight.count == 0 {
             self.full_since = None;
         }
         let has_reason = self.parts == 0 && (!self.sent.is_empty() || self.full_since.is_some());
-        let pause = (now.saturating_sub(self.progress_at) / 2).clamp(MIN_PROBE_PAUSE, longest.max(MIN_PROBE_PAUSE));
+        let pause = (now.saturating_sub(self.progress_at) / 2).clamp(MIN_PROBE_PAUSE, longest);
         self.probe_at = if has_reason { Some(now + pause) } else { None };
         self.probe_at
     }

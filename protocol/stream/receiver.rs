@@ -8,7 +8,12 @@ use std::{
 };
 
 use super::post::{Part, Place, PostAnswer, Receipt, Refusal};
-use crate::{call::Position, release_if_empty, value::Text, window::ReceiveWindow};
+use crate::{
+    call::Position,
+    release_if_empty,
+    value::Text,
+    window::{FIRST_CREDIT, ReceiveWindow},
+};
 
 /// The most streams that a node remembers. A guess: several threads of each member of a large cluster.
 const MAX_STREAMS: usize = 65_536;
@@ -282,7 +287,9 @@ impl<C> Receiver<C> {
                 }
             }
         }
-        let mut update = stream.window.update(now, room);
+        // A full node refuses each part by itself, so this credit takes no room. Without it, a message for an idle actor would wait for
+        // the answer to the probes of other queues.
+        let mut update = stream.window.update(now, room.max(FIRST_CREDIT));
         // only the answer to a post has the receipts of that post
         update.next = number.map_or(0, |number| number + 1);
         Ok(PostAnswer { stream: id, update, receipts })

@@ -490,7 +490,7 @@ impl World {
                 *is_settling |= matches!(fate, PartFate::Returned | PartFate::AllReturned);
                 let waits_from = receipt.and_then(|receipt| receipt.waits_from);
                 assert_eq!(queue.note_receipt(self.now, Place { post: number, part }, waits_from, fate), []);
-                queue.plan_probe(self.now, Duration::ZERO);
+                queue.plan_probe(self.now, 0);
             }
         }
     }

@@ -446,13 +446,6 @@ impl Transport for NodeTransport {
     fn is_linked(&self, to: &NodeAddr) -> bool {
         self.links.as_ref().is_some_and(|links| links.has(to))
     }
-
-    fn flush(&self, to: &NodeAddr, lane: Lane, replier: Replier) {
-        match &self.links {
-            Some(links) => links.flush(to, lane, replier),
-            None => replier.reply(Ok(Bytes::new())),
-        }
-    }
 }
 
 impl NodeTransport {

@@ -194,10 +194,6 @@ impl Transport for RealisticTransport {
     fn renew_link(&self, to: &NodeAddr, age: Duration) {
         self.0.renew(to, age);
     }
-
-    fn flush(&self, to: &NodeAddr, lane: Lane, replier: Replier) {
-        self.0.flush(to, lane, replier);
-    }
 }
 
 fn answered(reply: Option<peer::Reply>) -> peer::Reply {

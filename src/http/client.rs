@@ -465,8 +465,4 @@ impl Transport for HttpTransport {
     fn links(&self) -> Vec<ListedLink> {
         self.links.get().map(Links::list).unwrap_or_default()
     }
-
-    fn flush(&self, to: &NodeAddr, lane: Lane, replier: Replier) {
-        self.links().flush(to, lane, replier);
-    }
 }

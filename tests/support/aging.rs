@@ -26,7 +26,7 @@ const RETAINED_AGE: Duration = Duration::from_mins(1);
 const MINUTE: Duration = Duration::from_mins(1);
 
 /// The time after a call in which its cost is still counted.
-const AFTERMATH: Duration = Duration::from_millis(50);
+const SETTLING_TIME: Duration = Duration::from_millis(50);
 
 /// What all nodes send, and what the servers write to their disks.
 #[derive(Clone, Copy, Debug, Default)]
@@ -51,7 +51,7 @@ impl Cost {
     async fn of(net: &Net, work: impl Future<Output = ()>) -> Cost {
         let before = Cost::so_far(net);
         work.await;
-        net.advance(AFTERMATH).await;
+        net.advance(SETTLING_TIME).await;
         Cost::so_far(net).combined(before, u64::saturating_sub)
     }
 

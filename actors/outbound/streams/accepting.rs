@@ -14,7 +14,10 @@ use chinwag_protocol::{
 use futures_util::FutureExt as _;
 use tokio::sync::oneshot;
 
-use super::calls::{Callee, LeavingCall, Way, to_itself};
+use super::{
+    calls::{Callee, LeavingCall},
+    way::{Way, to_itself},
+};
 use crate::{
     limits::limiter::client_of,
     outbound::peer_calls::note_answer,

@@ -1,72 +1,25 @@
 //! Sends a call that has left its queue, and tells that queue how it has ended.
 
-use std::{fmt, rc::Rc, sync::Arc};
+use std::{fmt, sync::Arc};
 
 use bytes::Bytes;
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind, Performed, Position},
-    identity::NodeAddr,
     link::Lane,
     packed::Packed,
     stream::CallEnd,
 };
-use futures_util::FutureExt as _;
 use tokio::time::Instant;
 
+use super::way::Way;
 use crate::{
-    platform::transport::{CallTracker, Replier, Transport, Typed},
-    request::{Request, Source},
-    runtime::{supervise::Delivery, work::WorkToken},
+    platform::transport::{CallTracker, Replier, Typed},
+    runtime::work::WorkToken,
     wiring::{
-        messages::DispatchPacked,
         node_wiring::NodeWiring,
         outboxes::{Instance, Peer, QueueRef, QueuedCall, StreamList, Target, is_gone},
     },
 };
-
-/// Puts a call on an actor of this node into the pipeline.
-pub(super) fn to_itself(wiring: &NodeWiring, call: Call, message: Packed) -> Delivery<Result<Packed, CallError>> {
-    wiring.actors.routes.deliver(DispatchPacked(Source::Nested, Request::new(call, wiring.time.clock), message))
-}
-
-/// How a thread reaches a node.
-#[derive(Clone)]
-pub(super) enum Way {
-    /// The node is this one.
-    Here,
-    Over(Rc<dyn Transport>),
-    /// This node has ended.
-    None,
-}
-
-impl Way {
-    /// Makes a call past the queues.
-    pub(super) fn send(&self, wiring: &NodeWiring, node: &NodeAddr, typed: Typed, replier: Replier) {
-        // a replier that is dropped says that the node has ended
-        match self {
-            Way::Here => {
-                let reply = to_itself(wiring, typed.call, typed.message);
-                let _ = wiring.post(Box::pin(reply.map(|reply| replier.reply(reply.flatten().map(Bytes::from)))));
-            }
-            Way::Over(transport) => transport.send(node, typed, replier),
-            Way::None => {}
-        }
-    }
-
-    /// Returns whether calls arrive in the order in which they are made. Plain requests do not.
-    pub(super) fn keeps_order(&self, node: &NodeAddr) -> bool {
-        match self {
-            Way::Here => true,
-            Way::Over(transport) => transport.is_linked(node),
-            Way::None => false,
-        }
-    }
-
-    /// Returns whether a call in a lane has yet to leave, so that one in another lane could overtake it.
-    pub(super) fn is_congested(&self, node: &NodeAddr, lane: Lane) -> bool {
-        matches!(self, Way::Over(transport) if transport.is_congested(node, lane))
-    }
-}
 
 /// Where a call goes.
 #[derive(Clone)]

@@ -8,7 +8,7 @@
 //! - `accepting.rs` puts a message into its queue, and `calls.rs` follows a call to its end.
 //! - `task.rs` runs a stream. It leaves its queues' turns to `turns.rs`, and what it does with one queue to `serving.rs`.
 //! - `routing.rs` finds the instance of a destination that moves, and `expiry.rs` ends the calls that have waited too long.
-//! - `plain.rs` serves peers that take no posts.
+//! - `way.rs` hands calls and posts to a link or to this node, and `plain.rs` serves peers that take no posts.
 
 mod accepting;
 mod calls;
@@ -19,9 +19,10 @@ mod serving;
 mod starter;
 mod task;
 mod turns;
+mod way;
 
 pub(crate) use self::{
     accepting::{Accepted, Answering, post, send, waiting_routes},
-    plain::{PATIENCE, RETRY_PAUSE},
     starter::TaskStarter,
+    way::{PATIENCE, RETRY_PAUSE},
 };

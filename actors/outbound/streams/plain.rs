@@ -1,58 +1,22 @@
 //! Sends the letters of a queue to a node without `comm.post`, such as a reference node: as calls, one after the other.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use chinwag_protocol::{
     call::{Call, CallError, ErrorKind},
     identity::Gid,
     link::Lane,
-    packed::Packed,
     stream::Letter,
 };
 
-use super::calls::Way;
+use super::way::{PATIENCE, RETRY_PAUSE, Way};
 use crate::{
-    outbound::peer_calls::note_answer,
-    platform::transport::{Replier, Typed},
+    platform::transport::Typed,
     wiring::{
         node_wiring::NodeWiring,
         outboxes::{Item, QueueRef, StreamList},
     },
 };
-
-/// How long a node can be silent until the messages for it count as lost, and the deadline of a message that is sent as a call: the longest
-/// that a node grants by default.
-pub(crate) const PATIENCE: Duration = Duration::from_mins(1);
-
-/// The pause before a message is sent again.
-pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(10);
-
-/// Returns how the task of a stream reaches its peer. That task runs on the node's thread once its own one has ended.
-pub(super) fn way_of(wiring: &NodeWiring, list: &StreamList, is_here: bool) -> Way {
-    if is_here {
-        return Way::Here;
-    }
-    let own = list.thread.as_ref().and_then(|thread| thread.transport.get());
-    own.or_else(|| wiring.shortcuts.transport.get()).map_or(Way::None, Way::Over)
-}
-
-/// Makes a call of a stream, and returns the future of its answer.
-pub(super) fn exchange(
-    wiring: &Arc<NodeWiring>,
-    list: &Arc<StreamList>,
-    way: &Way,
-    typed: Typed,
-) -> impl Future<Output = Result<Packed, CallError>> + Send + use<> {
-    let (replier, answer) = Replier::new();
-    way.send(wiring, &list.node, typed, replier);
-    let wiring = wiring.clone();
-    let list = list.clone();
-    async move {
-        let reply = answer.await;
-        note_answer(&wiring.cluster, &wiring.actors, &list.node, &reply).await;
-        reply.map(Packed::from)
-    }
-}
 
 /// The task that has a listed queue while letters are at its front.
 pub(super) struct PlainSender {
@@ -66,8 +30,7 @@ impl PlainSender {
         // a letter stays in the queue until its call has ended, because this thread can end first
         while let Some(typed) = self.first() {
             let method = typed.call.method.clone();
-            let is_here = false;
-            let answer = exchange(&self.wiring, &self.list, &way_of(&self.wiring, &self.list, is_here), typed);
+            let answer = Way::to_peer(&self.wiring, &self.list).exchange(&self.wiring, &self.list, typed);
             match answer.await {
                 Err(why) if why.is_refused_as(&ErrorKind::Busy) => self.wiring.time.clock.sleep(RETRY_PAUSE).await,
                 Err(why) if why.is_refusal() => return self.give_up(&why),

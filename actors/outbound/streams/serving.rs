@@ -12,8 +12,9 @@ use chinwag_protocol::{
 use tokio::time::Instant;
 
 use super::{
-    calls::{Callee, LeavingCall, Way},
+    calls::{Callee, LeavingCall},
     expiry::too_late,
+    way::Way,
 };
 use crate::{
     cluster::providers::is_unnamed,
@@ -28,10 +29,6 @@ use crate::{
 
 /// No path explains less than this lag, so a shorter one needs no look at the path.
 const MIN_STUCK_LAG: Duration = Duration::from_millis(20);
-
-/// The probes of an actor that hangs get rarer: their pause grows to this fraction of the stall, and up to this time. Both are guesses.
-const STALL_PER_PAUSE: u32 = 32;
-const MAX_STALLED_PAUSE: Duration = Duration::from_secs(2);
 
 /// A stream at one moment.
 pub(super) struct Serving<'a> {
@@ -66,7 +63,7 @@ pub(super) enum PartEnd<'a> {
     Unknown(&'a CallError),
 }
 
-/// Messages that have left their queue for good, and why.
+/// Messages that are lost, and why.
 type Loss = Option<(Vec<Item>, CallError)>;
 
 impl Serving<'_> {
@@ -222,7 +219,7 @@ impl Serving<'_> {
         queue: &QueueRef,
         place: Place,
         end: PartEnd<'_>,
-        longest_pause: Duration,
+        other_probes: usize,
     ) -> Option<Duration> {
         let QueueRef { outbox, index } = queue;
         let mut has_ended = false;
@@ -248,8 +245,7 @@ impl Serving<'_> {
             if has_ended {
                 lost.extend(frames.extract(|item| matches!(item, Item::Letters(_))));
             }
-            let for_stall = (frames.lag(self.now) / STALL_PER_PAUSE).min(MAX_STALLED_PAUSE);
-            let probe_at = frames.plan_probe(self.now, longest_pause.max(for_stall));
+            let probe_at = frames.plan_probe(self.now, other_probes);
             self.look_at_lag(&mut state.queues[*index], actor);
             match (why, &instance) {
                 (Some(why), Some(instance)) if is_gone(&why) => state.leave(instance),

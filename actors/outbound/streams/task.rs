@@ -20,10 +20,10 @@ use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::Fu
 use tokio::time::{Sleep, sleep_until};
 
 use super::{
-    calls::Way,
-    plain::{PATIENCE, PlainSender, RETRY_PAUSE, exchange, way_of},
+    plain::PlainSender,
     serving::{Added, PartEnd, Serving},
     turns::Turns,
+    way::{PATIENCE, RETRY_PAUSE, Way},
 };
 use crate::{
     platform::transport::Typed,
@@ -141,7 +141,7 @@ impl Future for StreamTask {
     fn poll(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<()> {
         let StreamTask { flow: slot, timer, wakes_at, .. } = self.get_mut();
         let Some(flow) = slot else { return Poll::Ready(()) };
-        let way = way_of(&flow.wiring, &flow.list, flow.is_here);
+        let way = if flow.is_here { Way::Here } else { Way::to_peer(&flow.wiring, &flow.list) };
         if matches!(way, Way::None) {
             return Poll::Ready(());
         }
@@ -221,7 +221,8 @@ impl Flow {
         {
             self.recover(way, now, &why);
         }
-        let (wiring, list) = (self.wiring.clone(), self.list.clone());
+        let wiring = self.wiring.clone();
+        let list = self.list.clone();
         let serving = Serving { wiring: &wiring, list: &list, way, now, stream: self.id() };
         while let Some(queue) = self.turns.due_probe(now) {
             serving.wake(&queue);
@@ -321,7 +322,7 @@ impl Flow {
 
     fn request(&mut self, way: &Way, number: Option<u64>, message: Packed) {
         let call = Call::new(Gid::local(), "comm", "post", Vec::new());
-        let answer = exchange(&self.wiring, &self.list, way, Typed { call, message, lane: self.lane });
+        let answer = way.exchange(&self.wiring, &self.list, Typed { call, message, lane: self.lane });
         let read = |answer| read_answer(&read_result::<String>(answer)?);
         self.answers.push_back(Box::pin(answer.map(move |answer| (number, read(answer)))));
     }
@@ -409,8 +410,7 @@ impl Flow {
                 self.unconfirmed.push((number, lane_of(&queue)));
             }
             let place = Place { post: number, part };
-            let longest_pause = self.turns.longest_probe_pause();
-            if let Some(due) = serving.end_part(&queue, place, PartEnd::Answered(receipt), longest_pause) {
+            if let Some(due) = serving.end_part(&queue, place, PartEnd::Answered(receipt), self.turns.probes()) {
                 self.turns.plan_probe(due, queue);
             }
         }
@@ -452,7 +452,7 @@ impl Flow {
         let serving = Serving { wiring: &self.wiring, list: &self.list, way, now, stream: Some(*id) };
         for (part, queue) in (0..=u8::MAX).zip(std::mem::replace(post, void).parts) {
             let place = Place { post: position.number, part };
-            if let Some(due) = serving.end_part(&queue, place, PartEnd::Refused(why), Duration::ZERO) {
+            if let Some(due) = serving.end_part(&queue, place, PartEnd::Refused(why), self.turns.probes()) {
                 self.turns.plan_probe(due, queue);
             }
         }
@@ -480,7 +480,7 @@ impl Flow {
                     (Fate::Undelivered, Sequel::NextStream) => PartEnd::Undelivered,
                     (Fate::Undelivered, Sequel::GiveUp) => PartEnd::Refused(why),
                 };
-                serving.end_part(&queue, Place { post: number, part }, end, Duration::ZERO);
+                serving.end_part(&queue, Place { post: number, part }, end, self.turns.probes());
                 queues.push(queue);
             }
         }

@@ -12,10 +12,6 @@ use chinwag_protocol::stream::Next;
 
 use crate::wiring::outboxes::{Listed, Queue, QueueRef, StreamList};
 
-/// The longest pause between two probes of a queue, and what each other queue that probes adds to it. Both are guesses.
-const MAX_PROBE_PAUSE: Duration = Duration::from_millis(100);
-const PAUSE_PER_PROBE: Duration = Duration::from_micros(100);
-
 /// The queues of a stream that have something to send, or will have.
 #[derive(Default)]
 pub(super) struct Turns {
@@ -88,8 +84,9 @@ impl Turns {
         self.backlogged.iter().chain(&self.light).chain(&self.deferred)
     }
 
-    pub(super) fn longest_probe_pause(&self) -> Duration {
-        MAX_PROBE_PAUSE + PAUSE_PER_PROBE * u32::try_from(self.probes.len()).unwrap_or(u32::MAX)
+    /// Returns the number of planned probes.
+    pub(super) fn probes(&self) -> usize {
+        self.probes.len()
     }
 
     pub(super) fn plan_probe(&mut self, due: Duration, queue: QueueRef) {

@@ -23,7 +23,7 @@ impl Key {
         Key { port: Some(node.port()), host_or_group: host::canonical(node.ip()).into(), actor }
     }
 
-    /// Returns the key that stands for all actors of this one's node. It comes before theirs.
+    /// Returns the key that means all actors of this one's node. It comes before theirs.
     pub(crate) fn of_its_node(&self) -> Key {
         Key { port: self.port, host_or_group: self.host_or_group.clone(), actor: Text::default() }
     }

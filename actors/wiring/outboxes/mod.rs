@@ -11,7 +11,7 @@
 //! links of its own, which saves waking two threads for each call. It then has a queue of its own, and a thread changes queues only while
 //! its last one is idle.
 //!
-//! Whoever changes a queue lets it [advance](OutboxState::advance), and sees to the [`Followup`] once the outbox is unlocked.
+//! Code that changes a queue calls [`advance`](OutboxState::advance), and handles the [`Followup`] after it has unlocked the outbox.
 
 mod items;
 mod key;

@@ -213,7 +213,7 @@ impl OutboxState {
         of_node.unwrap_or_else(|| self.add_queue(Queue::default()))
     }
 
-    /// Adds a queue, and returns its index. Threads and hosts come and go, so it takes the place of an idle one of theirs if there is one.
+    /// Adds a queue, and returns its index. It replaces an idle queue if there is one, so that former threads and hosts leave none behind.
     fn add_queue(&mut self, queue: Queue) -> usize {
         let is_spare = |queue: &Queue| queue.is_idle() && (queue.thread.is_some() || queue.former.is_some());
         if let Some(index) = self.queues.iter().position(is_spare) {

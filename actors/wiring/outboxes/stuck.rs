@@ -15,7 +15,7 @@ use chinwag_protocol::sync::Mutex;
 
 use super::key::Key;
 
-/// The entries, each with the time since which its oldest message has waited. A key without an actor stands for all actors of its node.
+/// The entries, each with the time since which its oldest message has waited. A key without an actor means all actors of its node.
 #[derive(Default)]
 pub(crate) struct StuckTable {
     entries: Mutex<BTreeMap<(Key, u64), Duration>>,

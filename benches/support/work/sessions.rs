@@ -68,31 +68,31 @@ impl Handler<Update> for Session {
     }
 }
 
-struct Door {
+struct SessionFactory {
     node: NodeHandle,
     sessions: Vec<Addr<Session>>,
     tally: Rc<Tally>,
 }
-takes!(Door: Open = "open", AwaitRound = "round");
+takes!(SessionFactory: Open = "open", AwaitRound = "round");
 
-impl Actor for Door {
-    type Context = Context<Door>;
+impl Actor for SessionFactory {
+    type Context = Context<SessionFactory>;
 }
 
-impl Handler<Open> for Door {
+impl Handler<Open> for SessionFactory {
     type Result = ResponseFuture<RemoteAddr<Session>>;
 
-    fn handle(&mut self, Open(index): Open, _: &mut Context<Door>) -> Self::Result {
+    fn handle(&mut self, Open(index): Open, _: &mut Context<SessionFactory>) -> Self::Result {
         let node = self.node.clone();
         let session = self.sessions[index].downgrade();
         Box::pin(async move { node.remote_addr_of(session).await.unwrap() })
     }
 }
 
-impl Handler<AwaitRound> for Door {
+impl Handler<AwaitRound> for SessionFactory {
     type Result = ResponseFuture<()>;
 
-    fn handle(&mut self, _: AwaitRound, _: &mut Context<Door>) -> Self::Result {
+    fn handle(&mut self, _: AwaitRound, _: &mut Context<SessionFactory>) -> Self::Result {
         let tally = self.tally.clone();
         Box::pin(async move { tally.round.notified().await })
     }
@@ -104,8 +104,8 @@ pub fn host(sessions: usize) {
         let node = Node::builder().port(0).start().await.unwrap();
         let tally = Rc::new(Tally { sessions, updates: Cell::new(0), round: Notify::new() });
         let sessions = (0..sessions).map(|_| Session(tally.clone()).start()).collect();
-        let door = Door { node: node.handle().clone(), sessions, tally };
-        node.offer(Offer::new("door", door.start()).takes_all()).await.unwrap();
+        let factory = SessionFactory { node: node.handle().clone(), sessions, tally };
+        node.offer(Offer::new("factory", factory.start()).takes_all()).await.unwrap();
         announce(node.server().address());
         node.stopped().await;
     });
@@ -118,14 +118,15 @@ pub fn hub(count: usize) {
     let bytes = |process| proc::memory(process).unwrap().proportional * f64::from(1 << 20) / count as f64;
     let measured = actix::System::new().block_on(async {
         let node = Node::builder().port(0).join(address.authority()).start().await.unwrap();
-        let door = node.group("all").remote_addr::<Door>(&address, "door").with_deadline(Duration::from_mins(1));
-        door.send(Open(0)).await.unwrap();
+        let factory =
+            node.group("all").remote_addr::<SessionFactory>(&address, "factory").with_deadline(Duration::from_mins(1));
+        factory.send(Open(0)).await.unwrap();
         sleep(REST).await;
         let at_actor = bytes(host.id());
         let at_sender = bytes(std::process::id());
         let mut sessions = Vec::new();
         for index in 0..count {
-            sessions.push(door.send(Open(index)).await.unwrap());
+            sessions.push(factory.send(Open(index)).await.unwrap());
         }
         let mut measured = Measured {
             rounds: Vec::new(),
@@ -138,7 +139,7 @@ pub fn hub(count: usize) {
             for session in &sessions {
                 session.do_send(Update("x".repeat(100))).unwrap();
             }
-            door.send(AwaitRound).await.unwrap();
+            factory.send(AwaitRound).await.unwrap();
             measured.rounds.push(began.elapsed().as_secs_f64() * 1e6 / count as f64);
         }
         measured
