@@ -367,6 +367,7 @@ impl<'de> Deserializer<'de> for KeyDeserializer<'_> {
         deserialize_u16 deserialize_u32 deserialize_u64 deserialize_f32 deserialize_f64
     }
 
+    #[inline]
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Converted<V::Value> {
         visitor.visit_str(self.0)
     }

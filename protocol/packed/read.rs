@@ -114,6 +114,20 @@ impl<'b> Reader<'b> {
         T::decode(self).map_err(malformed)
     }
 
+    /// Reads the head of an item if that holds a number or a length of up to 16 bits, as most do. `cbor4ii` calls `memcpy` for each.
+    #[inline]
+    fn short_head(&mut self, major: u8) -> Option<usize> {
+        let (first, rest) = self.rest.split_first()?;
+        let (number, rest) = match (first ^ major << 5, rest) {
+            (number @ 0..24, rest) => (number.into(), rest),
+            (24, [number, rest @ ..]) => (u16::from(*number), rest),
+            (25, [high, low, rest @ ..]) => (u16::from_be_bytes([*high, *low]), rest),
+            _ => return None,
+        };
+        self.rest = rest;
+        Some(number.into())
+    }
+
     #[inline]
     fn peek(&self) -> Unpacked<u8> {
         self.rest.first().copied().ok_or_else(|| malformed("they end too early"))
@@ -138,7 +152,11 @@ impl<'b> Reader<'b> {
     #[inline]
     fn container<T>(&mut self, read: impl FnOnce(&mut CollectionAccess<'_, 'b>) -> Unpacked<T>) -> Unpacked<T> {
         let is_map = dec::if_major(self.peek()?) == major::MAP;
-        let left = if is_map { types::Map::len(self) } else { types::Array::len(self) }.map_err(malformed)?;
+        let left = match self.short_head(if is_map { major::MAP } else { major::ARRAY }) {
+            Some(length) => Some(length),
+            None if is_map => types::Map::len(self).map_err(malformed)?,
+            None => types::Array::len(self).map_err(malformed)?,
+        };
         self.below(|reader| {
             let mut entries = CollectionAccess { reader, left, index: 0, key: "", fields: &[] };
             let item = read(&mut entries)?;
@@ -149,10 +167,14 @@ impl<'b> Reader<'b> {
     /// Reads the next item if it is this text, and its length fits into its first byte.
     #[inline]
     fn skip_text(&mut self, text: &str) -> bool {
-        let head =
-            u8::try_from(text.len()).ok().filter(|length| *length < 24).map(|length| major::STRING << 5 | length);
-        let rest = head.and_then(|head| self.rest.strip_prefix(&[head])?.strip_prefix(text.as_bytes()));
-        rest.inspect(|rest| self.rest = rest).is_some()
+        let Some(([head, letters @ ..], rest)) = self.rest.split_at_checked(1 + text.len()) else { return false };
+        let has_length = text.len() < 24 && usize::from(head ^ major::STRING << 5) == text.len();
+        // names are short, so a loop is faster than a call of `memcmp`
+        let is_text = has_length && letters.iter().zip(text.as_bytes()).all(|(letter, expected)| letter == expected);
+        if is_text {
+            self.rest = rest;
+        }
+        is_text
     }
 
     #[inline]
@@ -254,8 +276,49 @@ macro_rules! as_value {
     };
 }
 
+/// Reads a small integer without the dispatch of `deserialize_any`, which takes all other items.
+macro_rules! integers {
+    ($($method:ident)*) => {$(
+        #[inline]
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Unpacked<V::Value> {
+            match self.short_head(major::UNSIGNED) {
+                Some(integer) => visitor.visit_u64(integer as u64),
+                None => self.deserialize_any(visitor),
+            }
+        }
+    )*};
+}
+
+/// Does the same for the items that begin with a byte.
+macro_rules! expecting {
+    ($first:pat => $visit:ident for $($method:ident)*) => {$(
+        #[inline]
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Unpacked<V::Value> {
+            match self.rest.first() {
+                Some($first) => visitor.$visit(self.item()?),
+                _ => self.deserialize_any(visitor),
+            }
+        }
+    )*};
+}
+
 impl<'de> Deserializer<'de> for &mut Reader<'_> {
     type Error = ConversionError;
+
+    integers!(deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64);
+    integers!(deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64);
+    expecting!(0x60..=0x7b => visit_str for deserialize_str deserialize_string);
+    expecting!(&(marker::FALSE | marker::TRUE) => visit_bool for deserialize_bool);
+    expecting!(&marker::F32 => visit_f32 for deserialize_f32);
+    expecting!(&marker::F64 => visit_f64 for deserialize_f64);
+
+    #[inline]
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Unpacked<V::Value> {
+        match dec::if_major(self.peek()?) {
+            major::ARRAY => self.container(|entries| visitor.visit_seq(entries)),
+            _ => self.deserialize_any(visitor),
+        }
+    }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Unpacked<V::Value> {
         let first = self.peek()?;
@@ -288,10 +351,6 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
         }
     }
 
-    fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Unpacked<V::Value> {
-        if self.peek()? == marker::F32 { visitor.visit_f32(self.item()?) } else { self.deserialize_any(visitor) }
-    }
-
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Unpacked<V::Value> {
         match dec::if_major(self.peek()?) {
             major::BYTES => visitor.visit_bytes(self.item::<types::Bytes<&[u8]>>()?.0),
@@ -303,6 +362,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
         self.deserialize_bytes(visitor)
     }
 
+    #[inline]
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Unpacked<V::Value> {
         let left = self.rest.len();
         let read = match self.peek()? {
@@ -350,6 +410,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
         visitor.visit_unit()
     }
 
+    #[inline]
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         _: &'static str,
@@ -366,8 +427,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
     }
 
     forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f64 char str string unit unit_struct seq tuple tuple_struct map
-        identifier
+        i128 u128 char unit unit_struct tuple tuple_struct map identifier
     }
 }
 

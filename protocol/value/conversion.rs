@@ -20,7 +20,13 @@ use super::reference::Segment;
 /// assert_eq!(error.to_string(), r#"at [0].port: expected u16, found string "http""#);
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ConversionError {
+pub struct ConversionError(
+    // in a box, because each field that is converted returns a result of this size
+    Box<Problem>,
+);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Problem {
     path: Vec<Segment>,
     mismatch: Mismatch,
 }
@@ -71,18 +77,19 @@ pub(crate) fn shortened(text: &str) -> String {
 impl ConversionError {
     /// Returns the path from the value that was converted to the problem.
     pub fn path(&self) -> &[Segment] {
-        &self.path
+        &self.0.path
     }
 
     /// Returns the problem.
     pub const fn mismatch(&self) -> &Mismatch {
-        &self.mismatch
+        &self.0.mismatch
     }
 
     /// Returns the error as the container sees it that holds the value at `segment`.
     #[must_use]
+    #[cold]
     pub fn within(mut self, segment: impl Into<Segment>) -> Self {
-        self.path.insert(0, segment.into());
+        self.0.path.insert(0, segment.into());
         self
     }
 
@@ -93,14 +100,14 @@ impl ConversionError {
 
 impl fmt::Display for ConversionError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if !self.path.is_empty() {
+        if !self.path().is_empty() {
             f.write_str("at ")?;
-            for segment in &self.path {
+            for segment in self.path() {
                 write!(f, "{segment}")?;
             }
             f.write_str(": ")?;
         }
-        write!(f, "{}", self.mismatch)
+        write!(f, "{}", self.mismatch())
     }
 }
 
@@ -108,7 +115,7 @@ impl std::error::Error for ConversionError {}
 
 impl From<Mismatch> for ConversionError {
     fn from(mismatch: Mismatch) -> Self {
-        Self { path: Vec::new(), mismatch }
+        Self(Box::new(Problem { path: Vec::new(), mismatch }))
     }
 }
 
