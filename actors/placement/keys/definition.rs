@@ -45,8 +45,13 @@ const MAX_IDLE_TIME: Duration = Duration::from_secs(365 * 24 * 3_600);
 
 /// An actor of which a group has one instance for each key. Returned by [`Group::per_key`].
 ///
-/// Two instances of a key run only if a live host was declared failed, or if two new hosts share no member. The instance with the higher
-/// term stays.
+/// Two instances of a key run only if a live host was declared failed, or if all former members have left while two new hosts joined that
+/// do not know each other yet. The instance with the higher term stays. If a host that was declared failed returns with its instance, new
+/// messages wait until the earlier calls on that instance have ended.
+///
+/// The mailbox of a busy key holds up to 512 one-way messages of each sending node. Further ones wait, and follow the key to its next host.
+/// When an instance stops or moves, an answer that is still pending in its context has one second to finish. Then its call fails with
+/// `Crashed`.
 ///
 /// A key has at most 512 bytes, and a message for a longer one fails with `BadArgument`. At most 4,096 calls of a node wait for the next
 /// instance of a key, or `Settings::calls_waiting_for_a_peer`, and further ones fail with `Busy`.
@@ -76,7 +81,8 @@ impl Group {
     /// repeat and reorder no message. A crash loses the states and the mailboxes of its host, which
     /// [monitors](crate::offer::RemoteAddr::monitor) report.
     ///
-    /// An actor that stops itself or panics loses its state. The rest of its mailbox goes to a new instance on the same host.
+    /// An actor that stops itself or panics loses its state. The rest of its mailbox goes to a new instance on the same host, unless all
+    /// of these messages were sent by [`if_running`](crate::offer::RemoteAddr::if_running).
     ///
     /// # During a partition, each side can run an instance
     ///
@@ -120,8 +126,9 @@ impl Group {
 
     /// The same as [`per_key`](Group::per_key), with a constructor that can wait and fail.
     ///
-    /// Messages wait for the constructor. If it fails, they fail as not performed, with [`ErrorKind::NoOffer`] and the text of its error. A
-    /// later message tries again, half a second after the failure at the earliest.
+    /// Messages wait for the constructor of their own key. If it fails, they fail as not performed, with [`ErrorKind::NoOffer`] and the
+    /// text of its error. A later message tries again, half a second after the failure at the earliest. Thousands of constructors can run
+    /// at once, so bound their use of a database with a pool.
     ///
     /// An `async` block has to name the type of its error:
     ///
@@ -228,15 +235,27 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
     /// `save` runs after the instance's last message, and just before its `stopped`. `restore` then constructs the next instance, before
     /// its `started`. Either can leave a note in the actor that tells these two of the move. Timers and other futures of the context end.
     ///
-    /// Addresses in the state work on the next host. A state may have 64 MiB. It goes to the first host that has room and can read it. If
-    /// none can read it, one keeps its bytes, and the key's messages fail until a host can, or the state is
-    /// [dropped](crate::offer::RemoteAddr::drop_unreadable_state).
+    /// Addresses in the state work on the next host. Other actors get the messages of the old instance before those of the new one, because
+    /// the state moves only once the one-way messages from the old host have arrived. It waits at most 2 s for a receiver that hangs.
     ///
-    /// A drain loses a state that is larger, cannot be written, or finds no room, and reports its key. So are the states of the last host
-    /// lost, unless it has [`before_stop`](PerKey::before_stop), and a state whose `save` panics.
+    /// # Rebalancing
     ///
-    /// Keys whose states move also return to their owners, once the hosts have stayed the same for 30 s. An instance that owes answers
-    /// stays until it has given them. If the move fails, `restore` starts the key again where it was.
+    /// Once the hosts have stayed the same for 30 s, each key returns to its owner, which is the host on which it would start now. A host
+    /// moves up to 200 keys a second in this way. An instance that owes answers stays until it has given them. If the move fails, `restore`
+    /// starts the key again where it was.
+    ///
+    /// # When a state cannot move
+    ///
+    /// A state may have 64 MiB. It goes to the first host that has room and can read it, and is safe once that host has its bytes. If none
+    /// can read it, one keeps its bytes, and the key's messages fail until a host can, or the state is
+    /// [dropped](crate::offer::RemoteAddr::drop_unreadable_state). A host that is full, or whose constructor fails, is asked again for ten
+    /// minutes.
+    ///
+    /// A drain loses a state that is larger, cannot be written, or finds no room. The last host loses its states, unless it has
+    /// [`before_stop`](PerKey::before_stop). A state whose `save` panics is lost at once. The log names each such key, and the result of
+    /// the drain names the first.
+    ///
+    /// # Examples
     ///
     /// ```
     /// # use chinwag_actors::example::*;
@@ -255,8 +274,9 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
 
     /// The same as [`moves_state`](PerKey::moves_state), with a constructor that can wait and fail.
     ///
-    /// A host with the only copy of a state tries it for ten minutes, or once if the state cannot be written. No key returns from that
-    /// host to its owner meanwhile. Then the state is lost, and is reported with its key.
+    /// If `restore` fails on the host with the only copy of a state, that host tries again for ten minutes. The key's messages wait as for
+    /// a key that is starting, and no key returns from that host to its owner meanwhile. Then the state is lost, and is reported with its
+    /// key. A state that cannot be written has only one attempt, because `restore` consumes it.
     pub fn moves_state_async<S, E, F>(
         mut self,
         save: impl Fn(&mut A) -> S + Send + Sync + 'static,
@@ -356,7 +376,8 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
     /// Runs a future before an instance stops because it is idle, drains or moves, for example to save its state in a database. The
     /// instance has finished its mailbox by then, and the next one starts only afterwards.
     ///
-    /// After an error, the state counts as lost. If it moves to another host, the error is only logged.
+    /// After an error, the state counts as lost, unless it moves to another host or has a store. The error is logged in each case. The hook
+    /// does not run for an instance that stops itself, panics or is [outranked](PerKey::when_outranked).
     ///
     /// ```
     /// # use chinwag_actors::example::*;
@@ -390,7 +411,10 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
 
     /// Starts keys and gives instances messages only while at least `members` nodes of the group, this node included, have answered it within
     /// the last five seconds. The instances keep their states meanwhile. With more than half of the members, only one side of a partition
-    /// serves a key, apart from a moment of overlap.
+    /// serves a key.
+    ///
+    /// Two instances can still overlap for a moment, as when a frozen host resumes. An instance that writes to a database can pass its
+    /// [`Term`] with each write as a fencing token. Call [`Group::report_term_of`] if the database refuses the term.
     pub fn min_members(mut self, members: usize) -> PerKey<A> {
         self.min_members = members;
         self
@@ -398,13 +422,16 @@ impl<A: Actor<Context = Context<A>>> PerKey<A> {
 
     /// Sets the most instances on this node. A message for a further key fails with [`ErrorKind::Busy`]. Default: 100,000. They also count
     /// among the 131,072 unnamed actors of the node.
+    ///
+    /// A new key that belongs on a full host does not start on another one. Leave the hosts room for the keys of one that drains.
     pub fn max_instances(mut self, instances: usize) -> PerKey<A> {
         self.max_instances = instances;
         self
     }
 
     /// Makes this node one of the hosts, until it drains, leaves the group or [resigns](Group::resign). On a node that has joined, this
-    /// returns once each member knows of the new host or was declared failed.
+    /// returns once each member knows of the new host or was declared failed. Until then, the host starts no key, and its node is not
+    /// ready.
     ///
     /// # Errors
     /// [`ErrorKind::UnknownGroup`], [`ErrorKind::BadArgument`] if this node is not in the group, a name is not valid or there is no
