@@ -167,6 +167,9 @@ impl<M: DeserializeOwned + 'static> Topic<M> {
 impl<M: Message<Result: Send> + DeserializeOwned + Send + 'static> Topic<M> {
     /// Subscribes an actor, as [`messages`](Topic::messages) does. Its gaps are logged and [counted](Subscription::gaps).
     ///
+    /// The actor has consumed a message when its handler ends. The node hands it up to 512 KiB of messages at a time, so a handler that
+    /// answers late does not delay the other messages.
+    ///
     /// # Errors
     /// As [`messages`](Topic::messages).
     pub fn subscribe(

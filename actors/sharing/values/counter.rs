@@ -25,7 +25,7 @@ use crate::{
 pub struct Counter(Arc<NameInGroup<Values>>);
 
 impl Group {
-    /// A counter of the group, which begins at 0. Any text of up to 1 KiB is a name. See [`Counter`].
+    /// A counter of the group, an `i64` that begins at 0. Any text of up to 1 KiB is a name. See [`Counter`].
     pub fn counter(&self, name: impl Into<Text>) -> Counter {
         Counter(NameInGroup::of_values(self, name.into()))
     }
