@@ -44,8 +44,12 @@ impl InheritedSettings {
 /// Returns the options with which members refuse or suspect each other if they differ.
 fn shared(Config { limits, settings, .. }: &Config) -> Vec<(&'static str, String)> {
     let detection = &settings.membership.detection;
-    let sizes = [("MAX_MESSAGE", limits.bytes), ("MAX_VALUES", settings.bytes_of_values)]
-        .map(|(name, bytes)| (name, bytes.max(MIN_BYTES).to_string()));
+    let sizes = [
+        ("MAX_MESSAGE", limits.bytes),
+        ("MAX_VALUES", settings.bytes_of_values),
+        ("RETAINED_BYTES", settings.retained_bytes),
+    ];
+    let sizes = sizes.map(|(name, bytes)| (name, bytes.max(MIN_BYTES).to_string()));
     let times = [
         ("RETAINED_AGE", settings.retained_age),
         ("STALL_TIME", settings.stall_time),
@@ -114,10 +118,12 @@ mod tests {
         assert!(inherited.keys.is_empty() && inherited.variables.is_empty(), "{inherited:?}");
         config.cluster("prod").unwrap();
         config.limits.bytes = 16 << 20;
+        config.settings.retained_bytes = 64 << 20;
         config.settings.membership.detection = SwimConfig::paced(Duration::from_secs(3));
         inherited.add(&config);
         assert_eq!(inherited.keys, Object::from_iter([("cluster", "prod")]));
         let variables = Vec::from_iter(inherited.variables.iter().map(|(name, value)| format!("{name}={value}")));
-        assert_eq!(variables, ["CHINWAG_MAX_MESSAGE=16777216", "CHINWAG_PROBE_INTERVAL=3000ms"]);
+        let expected = ["CHINWAG_MAX_MESSAGE=16777216", "CHINWAG_RETAINED_BYTES=67108864", "CHINWAG_PROBE_INTERVAL=3000ms"];
+        assert_eq!(variables, expected);
     }
 }
