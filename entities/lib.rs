@@ -112,6 +112,7 @@ pub use self::{
 
 /// The examples of the manual.
 #[cfg(doctest)]
+#[doc = include_str!("../docs/choosing.md")]
 #[doc = include_str!("../docs/entities.md")]
 #[doc = include_str!("../docs/entities-live.md")]
 #[doc = include_str!("../docs/keys-stored.md")]

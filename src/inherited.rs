@@ -123,7 +123,8 @@ mod tests {
         inherited.add(&config);
         assert_eq!(inherited.keys, Object::from_iter([("cluster", "prod")]));
         let variables = Vec::from_iter(inherited.variables.iter().map(|(name, value)| format!("{name}={value}")));
-        let expected = ["CHINWAG_MAX_MESSAGE=16777216", "CHINWAG_RETAINED_BYTES=67108864", "CHINWAG_PROBE_INTERVAL=3000ms"];
+        let expected =
+            ["CHINWAG_MAX_MESSAGE=16777216", "CHINWAG_RETAINED_BYTES=67108864", "CHINWAG_PROBE_INTERVAL=3000ms"];
         assert_eq!(variables, expected);
     }
 }

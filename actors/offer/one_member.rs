@@ -165,7 +165,7 @@ impl Chooser {
 }
 
 impl<M: RemoteMessage> GroupActor<M> {
-    /// One member, for each message: the less loaded of two random ones that have the method.
+    /// One member, for each message: the least loaded of a few random ones that have the method.
     ///
     /// A member that fails three times in a row is *ejected*, and gets only an occasional trial call. The ejection ends when a trial
     /// succeeds, or after a timeout: 30 s the first time, and 30 s more for each further ejection, up to 300 s. At most half of the members

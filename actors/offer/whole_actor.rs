@@ -237,7 +237,7 @@ impl<A> RemoteAddr<A> {
         self.recipient_of::<M>().tell(message.into())
     }
 
-    /// Returns the node that the actor is on.
+    /// Returns the node that the actor is on. For a [key](Self::key), which can move, it is the node that made the address.
     pub fn node(&self) -> &NodeAddr {
         self.0.to.node()
     }

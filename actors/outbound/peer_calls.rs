@@ -1,5 +1,5 @@
-//! The actor that makes calls on other nodes. All outgoing calls with values pass through it, typed ones through `typed.rs`;
-//! the requests of gossip and membership do not.
+//! The actor that makes calls on other nodes. All outgoing calls with values pass through it. Typed messages leave through `streams/`,
+//! and the requests of gossip and membership go straight to the transport.
 //!
 //! A call on this node itself goes to its route table and uses no socket. Each peer has *slots*: a bounded number for calls
 //! under way, and a bounded number for calls that wait. Past both bounds the caller gets `Busy`, so a slow peer delays no calls

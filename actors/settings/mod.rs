@@ -85,7 +85,7 @@ pub struct Settings {
     /// The number of connections that clients have open to the node. Past it, connections without a call under way are closed. The
     /// limit on open files can be lower. Range: from 1. Default: 8,192; an idle connection takes about 20 kB.
     pub connections: usize,
-    /// The number of calls under way to one peer. Each holds a connection. Default: 256.
+    /// The number of calls under way to one peer. Typed calls count separately for each actor. Default: 256.
     pub calls_to_a_peer: usize,
     /// The number of calls that wait, within their deadlines, until fewer calls to the same peer are under way. Default: 4,096.
     pub calls_waiting_for_a_peer: usize,

@@ -25,7 +25,7 @@ pub(crate) struct LimitArgs {
     /// Most messages of gossip that are performed at a time [default: 1024]
     #[arg(long, value_name = "N", value_parser = count(), help_heading = HEADING)]
     max_gossip: Option<usize>,
-    /// Most calls under way to one other node [default: 256]
+    /// Most calls under way to one other node, or to one of its actors [default: 256]
     #[arg(long, value_name = "N", value_parser = count(), help_heading = HEADING)]
     max_calls_to_a_peer: Option<usize>,
     /// Most calls that wait until fewer calls to the same node are under way [default: 4096]

@@ -3,8 +3,8 @@
 //!
 //! | service | methods | protocol | repeatable |
 //! |---|---|---|---|
-//! | `local.gossip` | `compare`, `enter`, `offer`, `progress`, `pull`, `recv` (gossip) | yes | yes |
-//! | `local.gossip` | `changes`, `collect`, `differences`, `facts`, `listing`, `news`, `ping`, `relay`, `rosters`, `settled`, `sync` (membership) | yes | yes |
+//! | `local.gossip` | `clock`, `compare`, `holds`, `offer`, `progress`, `pull`, `recv` (gossip) | yes | yes |
+//! | `local.gossip` | `changes`, `collect`, `facts`, `news`, `ping`, `relay`, `rosters`, `settled`, `sync` (membership) | yes | yes |
 //! | `status`, `groups`, `routes`, of the node or of a group | `get` | no | yes |
 //! | `local.membership` | `list` | no | yes |
 //! | everything else | | no | no |

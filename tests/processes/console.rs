@@ -274,7 +274,7 @@ fn a_script_requires_its_own_files_and_shipped_functions_cannot() {
     assert_eq!(text(&output.stdout), expected, "{output:?}");
 }
 
-/// Programs, as their files. The first is `main.js`, and its last line says what it prints under Node.js 20.
+/// Programs, as their files. The first is `main.js`, and its last line says what it prints under Node.js.
 const PROGRAMS: &[&[(&str, &str)]] = &[
     &[
         (

@@ -113,7 +113,7 @@ fn each_figure_of_the_readme_is_in_a_row_of_the_benchmarks_with_its_peer() {
 #[test]
 fn the_rust_of_the_book_is_that_of_the_examples() {
     let examples: Vec<String> = sources(&["examples"]).iter().map(|(_, source)| unindented(source)).collect();
-    for (page, least) in [("docs/course.md", 5), ("docs/cookbook.md", 5), ("docs/simulation.md", 3)] {
+    for (page, least) in [("README.md", 2), ("docs/course.md", 5), ("docs/cookbook.md", 5), ("docs/simulation.md", 3)] {
         let text = read(page);
         let quotes: Vec<_> = blocks(&text).into_iter().filter(|block| block.kind == "rust,ignore").collect();
         assert!(quotes.len() >= least, "{page} has {} quotes", quotes.len());

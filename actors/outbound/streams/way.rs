@@ -19,8 +19,7 @@ use crate::{
     wiring::{messages::DispatchPacked, node_wiring::NodeWiring, outboxes::StreamList},
 };
 
-/// How long a node can be silent until the messages for it count as lost, and the deadline of a message that is sent as a call: the longest
-/// that a node grants by default.
+/// How long a node can be silent until the messages for it count as lost, and the deadline of a message that is sent as a call.
 pub(crate) const PATIENCE: Duration = Duration::from_mins(1);
 
 /// The pause before a message is sent again.
