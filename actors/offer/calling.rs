@@ -17,7 +17,6 @@ use tokio::{runtime::Handle, sync::oneshot, time::Instant};
 use super::{
     endpoint::{Destination, Endpoint},
     method::LocalAddress,
-    packing,
     receiver::RemoteMessage,
 };
 use crate::{
@@ -26,6 +25,7 @@ use crate::{
     outbound::streams,
     runtime::{
         errors::{crashed, deadline_exceeded, has_stopped},
+        packing,
         time_limit::{LazyTimer, TimeLimit},
         work::WorkToken,
     },

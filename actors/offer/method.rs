@@ -26,7 +26,7 @@ use crate::{
     delivery::{Body, Handling, Outcome, Sent, Unread, Wanted, Written},
     handle::NodeHandle,
     request::{Request, Response},
-    runtime::{departure::departing, errors::stopping},
+    runtime::{departure::departing, errors::stopping, packing::pack_result},
     service::Scope,
     wiring::node_wiring::NodeWiring,
 };
@@ -94,7 +94,7 @@ fn writing<R: Serialize + DeserializeOwned + Send + 'static>(sent: Sent<R>, want
 fn write<R: Serialize + DeserializeOwned>(result: &R, wanted: Wanted) -> Outcome {
     match wanted {
         Wanted::Nothing => Packed::check_result(result).map(|()| Written::Nothing),
-        Wanted::Packed => departing(|| Packed::of_result(result)).map(Written::Packed),
+        Wanted::Packed => pack_result(result).map(Written::Packed),
         Wanted::Answer => departing(|| reply_from_result(result)).map(Written::Answer),
     }
 }

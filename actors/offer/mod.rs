@@ -37,7 +37,6 @@ pub(crate) mod keeper;
 pub(crate) mod method;
 pub(crate) mod one_member;
 pub(crate) mod one_way;
-mod packing;
 pub(crate) mod receiver;
 pub(crate) mod reduce;
 pub(crate) mod starting;

@@ -9,8 +9,7 @@ use futures_util::FutureExt as _;
 use tokio::sync::oneshot;
 
 use super::{
-    address::RemoteRecipient, calling::LocalWait, endpoint::Endpoint, method::LocalAddress, packing,
-    receiver::RemoteMessage,
+    address::RemoteRecipient, calling::LocalWait, endpoint::Endpoint, method::LocalAddress, receiver::RemoteMessage,
 };
 use crate::{
     handle::NodeHandle,
@@ -23,6 +22,7 @@ use crate::{
     request::Origin,
     runtime::{
         errors::{crashed, has_stopped},
+        packing,
         supervise::Delivery,
     },
     telemetry::reports::MessageKind,

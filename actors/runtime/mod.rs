@@ -14,6 +14,7 @@ pub(crate) mod last_words;
 pub(crate) mod lasting_mailbox;
 pub(crate) mod mailbox_identity;
 pub(crate) mod owner;
+pub(crate) mod packing;
 mod place;
 pub(crate) mod random;
 pub(crate) mod residents;

@@ -95,13 +95,26 @@ pub(crate) struct Hub<M> {
     progress: Notify,
     /// Whether somebody has begun to wait since the last progress. The task then looks again soon, because time alone can end a wait.
     is_awaited: AtomicBool,
+    /// A copy of [`Machine::is_member`], which every message and write checks.
+    is_member: AtomicBool,
     uptime: Uptime,
 }
 
 impl<M: Machine> Hub<M> {
     pub(crate) fn new(gid: Gid, machine: M, uptime: Uptime) -> Hub<M> {
-        let shared = Mutex::new(HubState { machine, readers: BTreeMap::new(), is_closed: false });
-        Hub { gid, shared, work: Notify::new(), progress: Notify::new(), is_awaited: AtomicBool::new(false), uptime }
+        Hub {
+            gid,
+            is_member: machine.is_member().into(),
+            shared: Mutex::new(HubState { machine, readers: BTreeMap::new(), is_closed: false }),
+            work: Notify::new(),
+            progress: Notify::new(),
+            is_awaited: AtomicBool::new(false),
+            uptime,
+        }
+    }
+
+    pub(crate) fn is_member(&self) -> bool {
+        self.is_member.load(Ordering::Relaxed)
     }
 
     /// The time since the node started, by its clock.
@@ -113,6 +126,7 @@ impl<M: Machine> Hub<M> {
         let mut shared = self.shared.lock();
         let result = work(&mut shared);
         let HubState { machine, readers, .. } = &mut *shared;
+        self.is_member.store(machine.is_member(), Ordering::Relaxed);
         if machine.woken().is_empty() {
             return result;
         }

@@ -68,8 +68,7 @@ pub(super) async fn values(caller: Caller, page: Value) -> Reply {
     let caught_up = async {
         page.known(&caller).await?;
         let asked = page.own_group(&caller).await.map(|gid| values::task::hub(wiring, &gid, Saved::default()));
-        let is_member = |hub: &Hub<_>| hub.with(|values| Machine::is_member(values));
-        let others = wiring.hubs().values.all().into_iter().filter(|hub| page.gid.is_none() && is_member(hub));
+        let others = wiring.hubs().values.all().into_iter().filter(|hub| page.gid.is_none() && hub.is_member());
         for hub in asked.into_iter().chain(others) {
             catching_up::values(&caller, &hub).await?;
         }

@@ -1,12 +1,11 @@
 //! [`NameInGroup`]: a topic, a map or a counter of a group, as every handle knows it.
 
-use std::{fmt, mem, sync::Arc};
+use std::{fmt, sync::Arc};
 
 use chinwag_protocol::{
     call::{CallError, ErrorKind},
     identity::Gid,
     packed::Packed,
-    sync::Mutex,
     topics::Topics,
     value::{Object, Text, Value},
 };
@@ -18,21 +17,16 @@ use super::{
 };
 use crate::{
     handle::Group,
-    runtime::departure::departing,
+    runtime::packing,
     telemetry::reports::MessageKind,
     wiring::{caller::Caller, node_wiring::NodeWiring, reading::reading},
 };
-
-/// The largest buffer that a handle keeps for its next message. A guess: beyond it, copying costs more than allocating.
-const MAX_SPARE_BYTES: usize = 1 << 10;
 
 pub(super) struct NameInGroup<M> {
     pub caller: Caller,
     pub name: Text,
     /// Whether writes wait until another member holds them.
     pub is_replicated: bool,
-    /// The memory of the last message.
-    spare: Mutex<Vec<u8>>,
     /// An error if the name of the group is not valid.
     hub: Result<Arc<Hub<M>>, CallError>,
 }
@@ -61,7 +55,6 @@ impl<M: Machine> NameInGroup<M> {
             caller,
             name,
             is_replicated: false,
-            spare: Mutex::default(),
         })
     }
 
@@ -70,7 +63,6 @@ impl<M: Machine> NameInGroup<M> {
             caller: self.caller.clone(),
             name: self.name.clone(),
             is_replicated: true,
-            spare: Mutex::default(),
             hub: self.hub.clone(),
         })
     }
@@ -92,21 +84,11 @@ impl<M: Machine> NameInGroup<M> {
 
     /// Serializes a message.
     pub(super) fn bytes_of<T: Serialize>(&self, value: &T) -> Result<Vec<u8>, CallError> {
-        let spare = self.spare.try_lock().map(|mut spare| mem::take(&mut *spare)).unwrap_or_default();
-        departing(|| Packed::write_reusing(spare, value)).map_err(|why| self.unwritable(why))
+        packing::write(value).map_err(|why| self.unwritable(why))
     }
 
     fn unwritable(&self, why: impl fmt::Display) -> CallError {
         CallError::new(ErrorKind::BadArgument, format!("a value for {self}: {why}"))
-    }
-
-    /// Keeps what [`bytes_of`](Self::bytes_of) has returned for its next call.
-    pub(super) fn recycle(&self, buffer: Vec<u8>) {
-        if buffer.capacity() <= MAX_SPARE_BYTES
-            && let Some(mut spare) = self.spare.try_lock()
-        {
-            *spare = buffer;
-        }
     }
 
     pub(super) fn read<T: DeserializeOwned>(&self, value: &Packed) -> Result<T, CallError> {

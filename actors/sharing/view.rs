@@ -243,7 +243,7 @@ pub(crate) async fn require_member<M: Machine>(caller: &Caller, hub: &Hub<M>) ->
     let end = caller.is_joining().then(|| caller.time_limit().instant());
     loop {
         refuse_after_leaving(&caller.wiring().me, &caller.wiring().stage, gid)?;
-        if hub.with(|machine| machine.is_member()) {
+        if hub.is_member() {
             return Ok(());
         }
         if end.is_some_and(|end| Instant::now() >= end) {
@@ -271,7 +271,7 @@ pub(crate) fn refuse_after_leaving(
     stage: &Stage,
     groups: &dyn std::fmt::Display,
 ) -> Result<(), CallError> {
-    if stage.phase() != Phase::Left {
+    if !stage.has_left() {
         return Ok(());
     }
     let why = format!(

@@ -34,6 +34,7 @@ pub(crate) struct Stage {
     /// Every call reads these, so they have no lock. The last follows from the phase.
     is_being_built: AtomicBool,
     knows_members: AtomicBool,
+    has_left: AtomicBool,
     refuses_calls: AtomicBool,
     refuses_sends: AtomicBool,
     ended: AtomicBool,
@@ -60,6 +61,7 @@ impl Stage {
             machine,
             is_being_built: false.into(),
             knows_members: false.into(),
+            has_left: false.into(),
             refuses_calls: false.into(),
             refuses_sends: false.into(),
             ended: false.into(),
@@ -196,6 +198,11 @@ impl Stage {
         self.borrow().phase()
     }
 
+    /// Returns whether the phase is [`Phase::Left`].
+    pub(crate) fn has_left(&self) -> bool {
+        self.has_left.load(Ordering::Acquire)
+    }
+
     /// Waits until something holds of the node's lifecycle.
     pub(crate) async fn until(&self, holds: impl FnMut(&Lifecycle) -> bool) {
         // this cannot fail, because `self` has the sender
@@ -234,6 +241,7 @@ impl Owner<Stage> {
         self.machine.send_modify(|machine| {
             change(machine);
             self.knows_members.store(machine.knows_members(), Ordering::Release);
+            self.has_left.store(machine.phase() == Phase::Left, Ordering::Release);
             if machine.phase() == Phase::Ended {
                 self.ended.store(true, Ordering::Relaxed);
                 self.refuse_calls();

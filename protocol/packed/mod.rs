@@ -81,7 +81,7 @@ impl Packed {
     /// As [`new`](Packed::new).
     #[doc(hidden)]
     pub fn write<T: Serialize + ?Sized>(message: &T) -> Result<Vec<u8>, ConversionError> {
-        write::after(&[], message)
+        Packed::write_reusing(Vec::new(), message)
     }
 
     /// Serializes a message into the memory of a buffer that is no longer needed.
@@ -208,12 +208,17 @@ impl Packed {
     /// # Errors
     /// If the result cannot be serialized. The error says that the handler has run.
     pub fn of_result<R: Serialize + DeserializeOwned>(result: &R) -> Result<Packed, CallError> {
-        // most handlers of one-way messages return nothing
-        if std::any::type_name::<R>() == std::any::type_name::<()>() {
-            return Ok(Packed::NOTHING);
-        }
+        Packed::write_result(Vec::new(), result).map(Packed::from_vec)
+    }
+
+    /// Serializes such a result into the memory of a buffer that is no longer needed.
+    ///
+    /// # Errors
+    /// As [`of_result`](Packed::of_result).
+    #[doc(hidden)]
+    pub fn write_result<R: Serialize + DeserializeOwned>(buffer: Vec<u8>, result: &R) -> Result<Vec<u8>, CallError> {
         let head = if is_result::<R>() { &[] } else { OK };
-        write::after(head, result).map(Packed::from_vec).map_err(|why| CallError::from(why).of_handler())
+        write::reusing(buffer, head, result, Model::Rust).map_err(|why| CallError::from(why).of_handler())
     }
 
     /// Returns the error that an actor has returned, if any, for a message whose result nobody reads.

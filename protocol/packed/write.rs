@@ -48,11 +48,6 @@ pub(super) enum Model {
 const UNKNOWN_LENGTH: u8 = 0x1f;
 const BREAK: u8 = 0xff;
 
-/// Returns `head`, followed by a value.
-pub(super) fn after<T: Serialize + ?Sized>(head: &[u8], value: &T) -> Result<Vec<u8>, ConversionError> {
-    reusing(Vec::new(), head, value, Model::Rust)
-}
-
 /// Returns `head`, followed by `value`. Reuses the memory of `buffer`, if that has any.
 pub(super) fn reusing<T: Serialize + ?Sized>(
     mut buffer: Vec<u8>,

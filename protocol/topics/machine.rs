@@ -193,6 +193,8 @@ pub struct Topics {
     dropped: VecDeque<Nid>,
     /// The members for which a request may be due, if the statements of this node still have this version.
     busy: (BTreeSet<Nid>, Option<u64>),
+    /// Whether a message may have made a request due.
+    has_news: bool,
     is_member: bool,
     /// Whether this node uses topics itself, and does not only hold the statements of others.
     is_active: bool,
@@ -226,6 +228,7 @@ impl Topics {
             unknown: BTreeSet::new(),
             dropped: VecDeque::new(),
             busy: Default::default(),
+            has_news: false,
             is_member: false,
             is_active: false,
             ending: None,
@@ -367,6 +370,7 @@ impl Topics {
     /// Makes the node greet all members, when it first uses topics.
     fn activate(&mut self, now: Duration) {
         if !std::mem::replace(&mut self.is_active, true) {
+            self.has_news = true;
             for since in self.peers.values_mut().filter_map(|peer| peer.unknown_since.as_mut()) {
                 *since = now;
             }
@@ -556,6 +560,7 @@ impl Topics {
                     && peer.feed.publish(now, name, message, || shared.clone())
                 {
                     self.busy.0.insert(*member);
+                    self.has_news = true;
                 }
                 if *introduction != PublisherIntroduction::Taken {
                     *introduction = PublisherIntroduction::Sent;
@@ -572,6 +577,12 @@ impl Topics {
         self.published[word] |= bit;
         self.figures.published += 1;
         Ok(Some(is_first))
+    }
+
+    /// Returns whether [`publish`](Topics::publish) may have made a [request](Topics::requests) due since the last call of this. A message
+    /// that queues behind others does not.
+    pub fn take_news(&mut self) -> bool {
+        std::mem::take(&mut self.has_news)
     }
 
     /// Checks the lengths of a message and of the name of its topic.

@@ -57,7 +57,7 @@ use std::{
 
 use chinwag_actors::{
     clock::Clock,
-    link::{Bytes, KEPT_LINKS, Links},
+    link::{KEPT_LINKS, Links},
     transport::{Replier, Transport, Typed},
 };
 use chinwag_protocol::{

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     handle::{Group, NodeHandle},
-    runtime::watch,
+    runtime::{packing, watch},
     sharing::{catching_up, place::NameInGroup},
 };
 
@@ -141,9 +141,15 @@ impl Publication {
         consume_budget().await;
         let hub = place.joined_hub().await?;
         let latest = place.caller.time_to_answer().map_or(Duration::MAX, |left| hub.now() + left / 2);
-        let is_first = hub.until(|topics, now| topics.publish(now, &place.name, &message, latest)).await?;
-        hub.work.notify_one();
-        place.recycle(message);
+        let publish = |topics: &mut Topics, now| {
+            let published = topics.publish(now, &place.name, &message, latest)?;
+            Ok(published.map(|is_first| (is_first, topics.take_news())))
+        };
+        let (is_first, has_news) = hub.until(publish).await?;
+        if has_news {
+            hub.work.notify_one();
+        }
+        packing::recycle(message);
         if is_first {
             hub.until(|topics, now| Ok(topics.has_introduced(now, &place.name).then_some(()))).await?;
         }
