@@ -30,10 +30,9 @@ pub(crate) fn deliver_call(
     queues: &Arc<Queues>,
     actor: Arc<dyn ActorMethods>,
     method: usize,
-    request: Request,
+    mut request: Request,
     packed: Option<Packed>,
 ) -> impl Future<Output = Outcome> + Unpin + use<> {
-    let caller = Arc::new(WaitingCaller::default());
     let inlet = actor.inlet();
     // the inbox has to know of a refusal before it hands over the next message
     if request.is_one_way {
@@ -42,19 +41,30 @@ pub(crate) fn deliver_call(
     let queue = if request.is_one_way { None } else { queues.queue_worth_joining(inlet) };
     inlet.join_queue(queue.as_ref().is_some_and(|queue| !queue.is_of_node));
     let weight = 1 + packed.as_ref().map_or(0, |message| message.bytes().len() / BYTES_PER_MESSAGE);
-    let mut call = CallBatch { actor, method, request, packed, weight, is_waiting: true, caller: caller.clone() };
+    let message = match packed {
+        Some(message) => Message::Packed(message),
+        None => Message::Value(request.call.arguments.first_mut().map(std::mem::take).unwrap_or_default()),
+    };
+    let caller = Arc::new(WaitingCaller { request, state: Mutex::default() });
+    let mut call = CallBatch { actor, method, message, weight, is_waiting: true, caller: caller.clone() };
     match queue {
         Some(queue) => queues.add(&queue, Box::new(call), weight),
         None => queues.begin_now(&mut call),
     }
-    AwaitedCall(caller)
+    AwaitedCall { caller, has_ended: false }
 }
 
+enum Message {
+    Packed(Packed),
+    Value(Value),
+}
+
+/// The actor's thread frees this. glibc does that without the lock of the node's thread only up to 120 bytes, so the request stays with the
+/// caller.
 struct CallBatch {
     actor: Arc<dyn ActorMethods>,
     method: usize,
-    request: Request,
-    packed: Option<Packed>,
+    message: Message,
     /// As how many messages it counts.
     weight: usize,
     /// Whether the message is in a queue.
@@ -75,12 +85,11 @@ impl Batch for CallBatch {
     fn begin(&mut self, step: &mut Step<'_>) -> Rest {
         self.is_waiting = false;
         if !self.caller.lock().has_given_up {
-            let missing = Value::default();
-            let (body, wanted) = match &self.packed {
-                Some(message) => (Body::Packed(message), Wanted::Packed),
-                None => (Body::Value(self.request.call.arguments.first().unwrap_or(&missing)), Wanted::Answer),
+            let (body, wanted) = match &self.message {
+                Message::Packed(message) => (Body::Packed(message), Wanted::Packed),
+                Message::Value(message) => (Body::Value(message), Wanted::Answer),
             };
-            let origin = || self.request.origin();
+            let origin = || self.caller.request.origin();
             let send = |_| self.actor.send(self.method, Unread { body, wanted, origin: &origin });
             step.deliver(self.target(), once(CallBatch::NOTE), send);
             step.weigh_last(self.weight);
@@ -94,7 +103,7 @@ impl Drop for CallBatch {
     fn drop(&mut self) {
         if self.is_waiting {
             self.actor.inlet().leave_queue();
-            if let Some(task) = self.target().end(CallBatch::NOTE, Err(stopping(&self.request.call))) {
+            if let Some(task) = self.target().end(CallBatch::NOTE, Err(stopping(&self.caller.request.call))) {
                 task.wake();
             }
         }
@@ -102,8 +111,10 @@ impl Drop for CallBatch {
 }
 
 /// The completion of a call.
-#[derive(Default)]
-struct WaitingCaller(Mutex<CallerState>);
+struct WaitingCaller {
+    request: Request,
+    state: Mutex<CallerState>,
+}
 
 #[derive(Default)]
 struct CallerState {
@@ -115,7 +126,7 @@ struct CallerState {
 
 impl WaitingCaller {
     fn lock(&self) -> MutexGuard<'_, CallerState> {
-        self.0.lock()
+        self.state.lock()
     }
 }
 
@@ -134,14 +145,19 @@ impl Completion for WaitingCaller {
     }
 }
 
-struct AwaitedCall(Arc<WaitingCaller>);
+struct AwaitedCall {
+    caller: Arc<WaitingCaller>,
+    has_ended: bool,
+}
 
 impl Future for AwaitedCall {
     type Output = Outcome;
 
     fn poll(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Outcome> {
-        let mut caller = self.0.lock();
+        let AwaitedCall { caller, has_ended } = self.get_mut();
+        let mut caller = caller.lock();
         if let Some(outcome) = caller.outcome.take() {
+            *has_ended = true;
             return Poll::Ready(outcome);
         }
         caller.task = Some(task.waker().clone());
@@ -151,7 +167,10 @@ impl Future for AwaitedCall {
 
 impl Drop for AwaitedCall {
     fn drop(&mut self) {
-        let mut caller = self.0.lock();
+        if self.has_ended {
+            return;
+        }
+        let mut caller = self.caller.lock();
         caller.has_given_up = true;
         let message = caller.message.take();
         drop(caller);

@@ -4,6 +4,7 @@
 mod calling;
 mod manner;
 mod outgoing;
+mod pending;
 mod serving;
 mod socket;
 #[cfg(test)]

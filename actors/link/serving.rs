@@ -19,16 +19,12 @@ use chinwag_protocol::{
         write_progress,
     },
     packed::Packed,
-    release_if_empty,
     sync::{Mutex, MutexGuard},
 };
-use futures_util::{
-    FutureExt as _, StreamExt as _,
-    future::{AbortHandle, Abortable, LocalBoxFuture},
-    stream::FuturesUnordered,
-};
+use futures_util::FutureExt as _;
 use tokio::time::{Instant, Sleep, sleep};
 
+use super::pending::{PackedReply, PendingAnswer, PendingCalls};
 use crate::request::Response;
 
 /// The most calls of a link that are under way. The node's limiters refuse most calls earlier. A guess.
@@ -56,9 +52,6 @@ pub trait Host {
     /// Begins a call. A typed message is in its actor's mailbox, or on its way there, when this returns. The answer is bytes of either form.
     fn perform(&mut self, parcel: Parcel) -> Response<Packed>;
 }
-
-type PackedReply = Result<Packed, CallError>;
-type PendingAnswer = LocalBoxFuture<'static, PackedReply>;
 
 /// The number of the latest link of each caller that has links to a node. Clones share the numbers.
 #[derive(Clone, Debug, Default)]
@@ -121,8 +114,7 @@ pub struct Serving {
     longest_deadline: Duration,
     /// The calls that were begun in the last turn. Most have their answers now, and need no place among the pending ones.
     fresh: Vec<(u32, PendingAnswer)>,
-    pending: FuturesUnordered<Abortable<LocalBoxFuture<'static, (u32, PackedReply)>>>,
-    handles: BTreeMap<u32, AbortHandle>,
+    pending: PendingCalls,
     /// Whether the turn is over, so that the actors run before the link goes on.
     has_to_yield: bool,
     callers: Callers,
@@ -160,7 +152,6 @@ impl Serving {
             longest_deadline,
             fresh: Default::default(),
             pending: Default::default(),
-            handles: Default::default(),
             has_to_yield: Default::default(),
             callers,
             succession: Default::default(),
@@ -194,6 +185,7 @@ impl Serving {
                 self.has_ended = true;
                 self.has_to_yield = true;
             }
+            self.pending.drop_cancelled();
         }
         // answers that were there at once leave with those of the actors
         if self.fresh.is_empty() {
@@ -218,21 +210,12 @@ impl Serving {
         for (id, mut answering) in self.fresh.drain(..) {
             match (&mut answering).now_or_never() {
                 Some(answer) => self.answers.add(id, answer),
-                None => {
-                    let (handle, registration) = AbortHandle::new_pair();
-                    self.handles.insert(id, handle);
-                    self.pending
-                        .push(Abortable::new(answering.map(move |answer| (id, answer)).boxed_local(), registration));
-                }
+                None => self.pending.push(id, answering),
             }
         }
-        while let Poll::Ready(Some(ended)) = self.pending.poll_next_unpin(task) {
-            if let Ok((id, answer)) = ended {
-                self.handles.remove(&id);
-                self.answers.add(id, answer);
-            }
+        while let Some((id, answer)) = self.pending.next_answer(task) {
+            self.answers.add(id, answer);
         }
-        release_if_empty(&mut self.handles);
     }
 
     /// Begins the calls that have arrived, for one turn. An error ends the link.
@@ -298,7 +281,7 @@ impl Serving {
         let (id, response) = match request {
             Request::Cancel(id) => {
                 self.fresh.retain(|(fresh, _)| *fresh != id);
-                self.handles.remove(&id).inspect(AbortHandle::abort);
+                self.pending.cancel(id);
                 return false;
             }
             Request::Ping(id) => {
