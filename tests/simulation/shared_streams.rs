@@ -279,6 +279,32 @@ fn sessions_that_hang_leave_room_for_others_although_they_get_more_than_the_inbo
 
 #[test]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+fn a_long_call_does_not_overtake_a_refused_message_although_its_stream_rests_meanwhile() {
+    let mut settings = Settings::default();
+    // the inbox has 16 MiB
+    settings.fit_memory(1_120 << 20);
+    run(two_nodes().settings(settings).bandwidth(1_000_000), async |net| {
+        let hung = Opened::many(&net, 230).await;
+        let healthy = Opened::new(&net).await;
+        // these fill more than three quarters of the inbox, so it refuses further messages for a session that hangs
+        for session in &hung {
+            session.address.send(Order::Hang(100 * SECOND)).await.unwrap();
+            session.address.do_send(Line(0, "x".repeat(60_000))).unwrap();
+        }
+        net.advance(10 * SECOND).await;
+        let address = hung[0].address.with_deadline(200 * SECOND);
+        address.do_send(line(1)).unwrap();
+        let call = address.send(Line(2, "x".repeat(3_000_000)));
+        net.advance(SECOND).await;
+        healthy.address.do_send(line(0)).unwrap();
+        call.await.unwrap();
+        net.advance(10 * SECOND).await;
+        assert_eq!(*hung[0].session.0.borrow(), [0, 1, 2]);
+    });
+}
+
+#[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_message_on_a_thin_line_does_not_wait_behind_all_that_other_sessions_have_queued() {
     run(two_nodes().bandwidth(1_000_000), async |net| {
         let busy = Opened::many(&net, 200).await;

@@ -79,9 +79,6 @@ struct Flow {
     congestion: Option<Backoff>,
     /// When a post that is not full may next leave a crowded window.
     gathered_at: Duration,
-    /// The posts with refusals that cannot be confirmed yet, each with the lane of its actor. A call in that lane may not have left, and
-    /// must be refused, too.
-    unconfirmed: Vec<(u64, Lane)>,
     lag_check_at: Duration,
     stuck: Option<Stuck>,
 }
@@ -112,7 +109,6 @@ impl StreamTask {
             heard_at: now,
             congestion: None,
             gathered_at: Duration::ZERO,
-            unconfirmed: Vec::new(),
             lag_check_at: now + LAG_INTERVAL,
             stuck: None,
         };
@@ -250,9 +246,9 @@ impl Flow {
 
     /// Returns the position of the next post, and of a call that follows the last one.
     fn position(&mut self, way: &Way) -> Option<Position> {
-        let OpenStream { id, window } = self.stream.as_ref()?;
-        self.unconfirmed.retain(|(_, lane)| way.is_congested(&self.list.node, *lane));
-        let confirmed = self.unconfirmed.first().map_or(window.first_unacknowledged(), |(post, _)| *post);
+        let OpenStream { id, window, unconfirmed } = self.stream.as_mut()?;
+        unconfirmed.retain(|(_, lane)| way.is_congested(&self.list.node, *lane));
+        let confirmed = unconfirmed.first().map_or(window.first_unacknowledged(), |(post, _)| *post);
         Some(Position { stream: *id, number: window.end(), confirmed })
     }
 
@@ -397,7 +393,8 @@ impl Flow {
             update = update.without_credit();
         }
         let (Some(stream), Some(number)) = (&mut self.stream, number) else {
-            self.stream = Some(OpenStream { id, window: SendWindow::with_credit(now, update.credit) });
+            let window = SendWindow::with_credit(now, update.credit);
+            self.stream = Some(OpenStream { id, window, unconfirmed: Vec::new() });
             return;
         };
         update.next = number + 1;
@@ -407,7 +404,7 @@ impl Flow {
         for (part, queue) in (0..=u8::MAX).zip(posts.into_iter().flat_map(|post| post.parts)) {
             let receipt = receipts.next_if(|receipt| receipt.part == part);
             if receipt.as_ref().is_some_and(|receipt| receipt.refusal.is_some()) {
-                self.unconfirmed.push((number, lane_of(&queue)));
+                stream.unconfirmed.push((number, lane_of(&queue)));
             }
             let place = Place { post: number, part };
             if let Some(due) = serving.end_part(&queue, place, PartEnd::Answered(receipt), self.turns.probes()) {
@@ -445,7 +442,7 @@ impl Flow {
     /// Gives up the letters of a post that is too long for its receiver. An empty post takes its number. Returns false if it is empty.
     fn void_first_post(&mut self, way: &Way, now: Duration, why: &CallError) -> bool {
         let Some(mut position) = self.position(way) else { return false };
-        let Some(OpenStream { id, window }) = &mut self.stream else { return false };
+        let Some(OpenStream { id, window, .. }) = &mut self.stream else { return false };
         position.number = window.first_unacknowledged();
         let Some(post) = window.first_mut().filter(|post| !post.parts.is_empty()) else { return false };
         let void = SentPost { message: PostWriter::new(position).finish(), parts: Vec::new() };
@@ -495,7 +492,6 @@ impl Flow {
                 serving.give_up(&queue, why);
             }
         }
-        self.unconfirmed.clear();
         self.stuck = None;
         self.heard_at = now;
         self.silence = SILENCE_BACKOFF;

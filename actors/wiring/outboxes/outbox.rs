@@ -107,7 +107,7 @@ impl Outbox {
     /// Adds a message to those that wait, unless that needs a new frame, or a choice between queues.
     pub(crate) fn append(&self, draft: &Draft<'_>, pacing: Pacing) -> Option<Appended> {
         let mut state = self.state.lock();
-        let mut busy = state.queues.iter_mut().filter(|queue| !queue.is_idle());
+        let mut busy = state.queues.iter_mut().filter(|queue| queue.binds_its_senders());
         let (Some(queue), None) = (busy.next(), busy.next()) else { return None };
         if queue.thread.is_none() && queue.append(draft) { Some(Appended { room: queue.room(pacing) }) } else { None }
     }
@@ -205,7 +205,7 @@ impl OutboxState {
             let may_leave =
                 choice == QueueChoice::MayChange && of_node.is_none_or(|index| self.queues[index].is_idle());
             match find(thread) {
-                Some(own) if may_leave || !self.queues[own].is_idle() => return own,
+                Some(own) if may_leave || self.queues[own].binds_its_senders() => return own,
                 None if may_leave => return self.add_queue(Queue::of_thread(thread.cloned())),
                 _ => {}
             }

@@ -105,6 +105,12 @@ impl Queue {
         self.is_settled() && self.frames.front().is_none()
     }
 
+    /// Returns whether a one-way message in another queue could overtake one of this queue. Each thread has its own link, and a call that
+    /// was given up may still be leaving on it.
+    pub(super) fn binds_its_senders(&self) -> bool {
+        !self.is_idle() || (self.thread.is_some() && self.has_abandoned_call)
+    }
+
     /// Returns whether a new queue would do as well.
     pub(super) fn is_blank(&self) -> bool {
         self.is_idle() && !self.has_abandoned_call && !self.has_earned_credit

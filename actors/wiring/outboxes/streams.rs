@@ -6,7 +6,7 @@ use std::{
     task::{Context, Waker},
 };
 
-use chinwag_protocol::{identity::NodeAddr, packed::Packed, stream::Next, sync::Mutex, window::SendWindow};
+use chinwag_protocol::{identity::NodeAddr, link::Lane, packed::Packed, stream::Next, sync::Mutex, window::SendWindow};
 
 use super::{key::Key, outbox::Outbox, queue::SizeClass, thread::SendingThread};
 
@@ -44,6 +44,9 @@ pub(crate) struct SentPost {
 pub(crate) struct OpenStream {
     pub id: u32,
     pub window: SendWindow<SentPost>,
+    /// The posts with refusals that cannot be confirmed yet, each with the lane of its actor. A call in that lane may not have left, and
+    /// must be refused, too.
+    pub unconfirmed: Vec<(u64, Lane)>,
 }
 
 /// What any thread has of the stream from one thread to one peer.
