@@ -114,18 +114,19 @@ impl<'b> Reader<'b> {
         T::decode(self).map_err(malformed)
     }
 
-    /// Reads the head of an item if that holds a number or a length of up to 16 bits, as most do. `cbor4ii` calls `memcpy` for each.
+    /// Reads the head of an item if that holds a number or a length of up to 32 bits, as most do. `cbor4ii` calls `memcpy` for each.
     #[inline]
     fn short_head(&mut self, major: u8) -> Option<usize> {
         let (first, rest) = self.rest.split_first()?;
         let (number, rest) = match (first ^ major << 5, rest) {
             (number @ 0..24, rest) => (number.into(), rest),
-            (24, [number, rest @ ..]) => (u16::from(*number), rest),
-            (25, [high, low, rest @ ..]) => (u16::from_be_bytes([*high, *low]), rest),
+            (24, [number, rest @ ..]) => (u32::from(*number), rest),
+            (25, rest) => rest.split_first_chunk().map(|(number, rest)| (u16::from_be_bytes(*number).into(), rest))?,
+            (26, rest) => rest.split_first_chunk().map(|(number, rest)| (u32::from_be_bytes(*number), rest))?,
             _ => return None,
         };
         self.rest = rest;
-        Some(number.into())
+        Some(number as usize)
     }
 
     #[inline]

@@ -99,6 +99,16 @@ proptest! {
 }
 
 #[test]
+fn integers_and_lengths_are_read_at_the_bounds_of_each_head() {
+    for number in [0, 23, 24, 255, 256, 65_535, 65_536, u32::MAX.into(), u64::from(u32::MAX) + 1] {
+        survives(&(number, -(number as i64), vec![true; number.min(65_536) as usize]));
+        let bytes = Bytes::from(Packed::new(&number).unwrap());
+        assert!(Packed::from(bytes.slice(..bytes.len() - 1)).read::<u64>().is_err(), "{number}");
+        assert_eq!(Packed::from(bytes).read::<u8>().ok(), u8::try_from(number).ok());
+    }
+}
+
+#[test]
 fn numbers_keep_their_kind_and_sign() {
     survives(&(-0.0, f64::NAN, f32::NEG_INFINITY, json!([2.0, 2, -2, u64::MAX]), Untagged::Float(2.0)));
 }
