@@ -61,7 +61,7 @@ impl AddressBook {
                 self.others.entry(peer.nid).or_insert_with(|| peer.node.clone());
             }
         }
-        if self.others.len() > swim.size_with_remnants() + MAX_STALE_ADDRESSES {
+        if self.others.len() > swim.size_with_tombstones() + MAX_STALE_ADDRESSES {
             self.others.retain(|nid, _| swim.status(nid).is_some());
         }
         taken
@@ -69,7 +69,7 @@ impl AddressBook {
 
     /// Returns the number of addresses beside those in `all`, and the most that there may be.
     pub fn fill(&self, swim: &Swim<Nid>) -> (usize, usize) {
-        (self.others.len(), swim.size_with_remnants() + MAX_STALE_ADDRESSES)
+        (self.others.len(), swim.size_with_tombstones() + MAX_STALE_ADDRESSES)
     }
 
     /// Returns whether `all` has been looked at.

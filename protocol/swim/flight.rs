@@ -32,8 +32,8 @@ pub(super) struct Flight<P> {
     pub(super) farewell: Option<Incarnation>,
     /// Whether this node asks a peer that was put, in order to tell the others of it.
     pub(super) introduces: bool,
-    /// Whether a node that starts waits for it. See `recalling.rs`.
-    pub(super) recalls: bool,
+    /// Whether a node that starts waits for it. See `reprobing.rs`.
+    pub(super) is_reprobe: bool,
     /// The local health when the probe began.
     pub(super) health: u32,
     /// Whether its timeout was too short for the load of this machine, so that silence proves nothing.

@@ -58,7 +58,7 @@ pub struct Swim<P> {
     pub(super) sweeping: Sweeping,
     pub(super) forgetting: Forgetting,
     /// The removed peers that this node has yet to probe at its start, the first one last.
-    pub(super) recalling: Vec<P>,
+    pub(super) to_reprobe: Vec<P>,
     pub(super) reconnecting: bool,
     /// The number of peers that were rejected because the view is full.
     pub(super) turned_away: u64,
@@ -98,7 +98,7 @@ impl<P: PeerId> Swim<P> {
             reachability: Reachability { reached: None, unrefuted: None },
             sweeping: Sweeping::default(),
             forgetting: Forgetting::default(),
-            recalling: Vec::new(),
+            to_reprobe: Vec::new(),
             reconnecting: false,
             turned_away: 0,
             outbox: Vec::new(),
@@ -163,7 +163,7 @@ impl<P: PeerId> Swim<P> {
         if was_alone && self.present() > 0 {
             self.found_cluster(chance);
         }
-        self.recall_some(now);
+        self.reprobe_some(now);
         let held = self.introduce_due(now);
         self.arm_ask(now, held);
         std::mem::take(&mut self.outbox)
@@ -216,7 +216,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Iterates over all known peers, including removed ones that have not expired, in the order of their ids.
     pub fn peers(&self) -> impl Iterator<Item = (P, Status, Incarnation)> {
-        let remembered = self.members.iter().filter(|member| !member.is_remnant);
+        let remembered = self.members.iter().filter(|member| !member.is_tombstone);
         remembered.map(|member| (member.peer, member.status(), member.incarnation))
     }
 
@@ -227,7 +227,7 @@ impl<P: PeerId> Swim<P> {
 
     /// Returns the number of known peers, including removed ones that have not expired.
     pub fn size(&self) -> usize {
-        self.members.len() - self.forgetting.remnants
+        self.members.len() - self.forgetting.tombstones
     }
 
     /// Returns the number of peers that have not been removed.

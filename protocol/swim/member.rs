@@ -65,8 +65,8 @@ pub(super) struct MemberRecord<P> {
     pub(super) visited: bool,
     /// When it was removed, or became unreachable. It is negative if a former process of this node saw that.
     pub(super) since: SignedSeconds,
-    /// Whether its record has expired, so that only a remnant is left. See `forgetting.rs`.
-    pub(super) is_remnant: bool,
+    /// Whether its record has expired, so that only a tombstone is left. See `forgetting.rs`.
+    pub(super) is_tombstone: bool,
     /// When this node last sent it something out of turn, which it does at most once a second.
     pub(super) nudged: Seconds,
     /// From when its accusations are believed again, after it has been cut off. See `rejoin.rs`.
@@ -89,7 +89,7 @@ impl<P> MemberRecord<P> {
             indirect: false,
             visited: false,
             since: SignedSeconds::ZERO,
-            is_remnant: false,
+            is_tombstone: false,
             nudged: Seconds::ZERO,
             believed_from: Seconds::ZERO,
             ahead: 0,

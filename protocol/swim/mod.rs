@@ -48,7 +48,7 @@
 //!   even after its record has expired (`forgetting.rs`), and readmitted at its next incarnation. Healed partitions therefore merge,
 //!   and the verdicts of one side remove nobody on the other.
 //! - Only a peer's own word revives it. After a put, a removed peer is listed only until it has been asked. After a restart from a disk,
-//!   it stays removed until it answers (`recalling.rs`).
+//!   it stays removed until it answers (`reprobing.rs`).
 //! - Two clusters stay apart until one is asked to merge with the other (`cluster.rs`), or a seed of one is in the other
 //!   (`seeds.rs`).
 //! - Two nodes at rest with different views notice within a period, and compare.
@@ -133,8 +133,8 @@ mod member;
 mod parts;
 mod probe;
 mod reachability;
-mod recalling;
 mod rejoin;
+mod reprobing;
 mod seeds;
 mod standing;
 mod statement;

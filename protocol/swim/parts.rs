@@ -116,8 +116,8 @@ pub(super) struct Sweeping {
 /// The expiry of removed peers. See `forgetting.rs`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Forgetting {
-    /// The number of peers of which only a remnant is left.
-    pub(super) remnants: usize,
+    /// The number of peers of which only a tombstone is left.
+    pub(super) tombstones: usize,
     /// How many records have expired so far.
     pub(super) expired: u64,
     /// How many of them were forgotten early, for lack of room.

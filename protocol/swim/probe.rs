@@ -203,7 +203,7 @@ impl<P: PeerId> Swim<P> {
                 inquire,
                 farewell: self.leaving.farewells.get(&peer).map(|farewell| farewell.incarnation),
                 introduces: false,
-                recalls: false,
+                is_reprobe: false,
                 health: self.probing.health,
                 hasty: false,
                 void: false,

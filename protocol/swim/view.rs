@@ -226,7 +226,7 @@ impl<P: PeerId> Swim<P> {
             let news = self.learn(now, *update, chance);
             self.note_announced(now, &update.peer);
             if self.comparing.takes_over && update.claim == Claim::Alive {
-                self.recall(now, update.peer);
+                self.reprobe(now, update.peer);
             }
             if news && update.peer != self.me && (strange && update.claim == Claim::Alive || first_hand) {
                 self.broadcast(*update);

@@ -207,7 +207,7 @@ impl Membership {
         }
         membership.owned.standing.set_unheard(membership.swim.has_unheard());
         membership.notice_lost_seeds(&self.state);
-        membership.notice_recall();
+        membership.notice_reprobing();
         self.tend_facts(membership);
         self.publish(membership);
         membership.bursts.get_mut().log_due(self.state.now());

@@ -39,7 +39,7 @@ impl Part for MembershipPart {
 impl MembershipPart {
     async fn settle(&self, membership: &SharedMembership, progress: &Progress) {
         let is_settled = |membership: &MembershipState| {
-            membership.joining.has_attempted() && membership.joining.is_settled() && !membership.swim.is_recalling()
+            membership.joining.has_attempted() && membership.joining.is_settled() && !membership.swim.is_reprobing()
         };
         let _overridden = SettleIfReady(self);
         let mut said = None::<String>;

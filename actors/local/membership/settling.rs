@@ -163,7 +163,7 @@ impl Rounds {
     /// Asks in rounds. Returns the settled member through which the node has joined, or `None` if it has settled by itself.
     async fn find_settled_member(&self) -> Option<NodeAddr> {
         self.state.until_reachable().await;
-        until(&self.membership, |membership| !membership.swim.is_recalling() || self.state.has_company()).await;
+        until(&self.membership, |membership| !membership.swim.is_reprobing() || self.state.has_company()).await;
         self.tell(Joining::begin);
         let patience = self.state.clock.after(self.state.paths.patience(None).long_timeout());
         // Without this wait, the node would join twice. One that remembers asks meanwhile, because its only round may take as long.

@@ -162,7 +162,7 @@ pub(crate) struct MembershipState {
     pub(super) joining: Joining,
     pub(super) tasks: JoinTasks,
     advanced: Rc<Notify>,
-    is_recalling: bool,
+    is_reprobing: bool,
     /// Why this node has just declared a peer dead, until the event follows.
     pub(super) verdict: Cell<Option<(Nid, Evidence<Nid>)>>,
     /// How often each event happened to members, by its name and its cause.
@@ -223,7 +223,7 @@ impl MembershipState {
             joining: Joining::new(start_of(state), remembers),
             tasks: JoinTasks::default(),
             advanced: Rc::default(),
-            is_recalling: state.returning.is_some(),
+            is_reprobing: state.returning.is_some(),
             verdict: Cell::default(),
             changes: RefCell::default(),
             due: BTreeMap::new(),
@@ -264,8 +264,8 @@ impl MembershipState {
     }
 
     /// Wakes the tasks that wait until this node has heard from the members on its disk.
-    pub(super) fn notice_recall(&mut self) {
-        if std::mem::replace(&mut self.is_recalling, self.swim.is_recalling()) {
+    pub(super) fn notice_reprobing(&mut self) {
+        if std::mem::replace(&mut self.is_reprobing, self.swim.is_reprobing()) {
             self.advanced.notify_waiters();
         }
     }
