@@ -112,7 +112,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             && held.message.digest() != rumor.message.digest()
         {
             // One of the two messages is forged. An opaque id has no origin to ask, so its messages are not hashed.
-            self.doubt_held(turn, id);
+            self.verify_held_later(turn, id);
         }
         Break(Answer::Had)
     }
@@ -153,7 +153,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         // Only the sender vouches for the age, and no comparison would show a forgery that is about to expire.
         if self.config.expires_soon(rumor.urgency, rumor.age) && self.is_from_stay(rumor) {
-            self.doubt(turn, &rumor.id, rumor.message.digest());
+            self.verify_later(turn, &rumor.id, rumor.message.digest());
         }
     }
 

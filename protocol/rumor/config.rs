@@ -122,7 +122,7 @@ pub struct GossipConfig {
     /// The number of stretches, and of heads, in one page of a comparison. From 1; default 512. Guessed.
     pub page: usize,
     /// The number of offered rumors that are remembered until they are received. From 1; default 8,192, two pages of
-    /// everything. Comparison finds further ones again. Guessed. As many rumors can be [doubted](super::Load::doubted).
+    /// everything. Comparison finds further ones again. Guessed. As many rumors can [await verification](super::Load::doubted).
     pub wanted: usize,
     /// Whether newcomers run every rumor that is still held, and not only those started after they entered. Default
     /// `false`.

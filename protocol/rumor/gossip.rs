@@ -7,7 +7,6 @@ use rand::RngExt;
 use super::{
     BroadcastError, Context, Input, Load, Manner, Output, Timer, Token, View,
     config::GossipConfig,
-    doubts::Doubts,
     message::{Answer, Content, Id, Page, Request, Rumor, Size, Urgency},
     push::{
         arcs::Handover,
@@ -21,6 +20,7 @@ use super::{
     store::{BirthLimits, HeldRumor, RumorSource, Store},
     streams::{Ledger, Order, StreamId},
     turn::Turn,
+    verification_queue::VerificationQueue,
 };
 use crate::{
     clock::HybridTime,
@@ -381,7 +381,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             streamless_ids: self.ledger.streamless.len(),
             held_back: self.order.len(),
             wanted: traffic.map_or(0, |traffic| traffic.wants.len()),
-            doubted: traffic.and_then(|traffic| traffic.doubts.as_deref()).map_or(0, Doubts::len),
+            doubted: traffic
+                .and_then(|traffic| traffic.verification_queue.as_deref())
+                .map_or(0, VerificationQueue::len),
             queued: traffic.map_or(0, Traffic::queued),
             queued_bytes: traffic.map_or(0, |traffic| traffic.queue_bytes),
             requests: traffic.map_or(0, |traffic| traffic.sent.len()),
@@ -417,8 +419,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.traffic.get_or_insert_default()
     }
 
-    pub(super) fn doubts(&mut self) -> Option<&mut Doubts<P>> {
-        self.traffic.as_deref_mut()?.doubts.as_deref_mut()
+    pub(super) fn verification_queue(&mut self) -> Option<&mut VerificationQueue<P>> {
+        self.traffic.as_deref_mut()?.verification_queue.as_deref_mut()
     }
 
     pub(super) fn tick_length(&self) -> Duration {

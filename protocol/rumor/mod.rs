@@ -90,7 +90,6 @@ mod accepting;
 mod config;
 mod custody;
 mod delivering;
-mod doubts;
 pub mod flow;
 mod gossip;
 mod message;
@@ -105,6 +104,7 @@ pub mod streams;
 #[cfg(test)]
 mod tests;
 mod turn;
+mod verification_queue;
 mod verifying;
 
 pub use accepting::MAX_OPAQUE_ID;
@@ -160,7 +160,7 @@ pub trait View<P> {
     }
 
     /// Returns whether the driver knows the address of an origin, which need not be a member of the group. The rumors of other
-    /// origins are never doubted, so that made-up origins leave room for real ones.
+    /// origins are never verified, so that made-up origins leave room for real ones.
     fn can_ask(&self, _origin: P) -> bool {
         true
     }

@@ -13,66 +13,72 @@
 //! message that it has run under the same id. `SECURITY.md` lists the cases in which it cannot tell.
 
 use super::{
-    doubts::Doubt,
     gossip::Gossip,
     message::{Answer, Content, Id, Page, Rumor, stable_hash},
     push::traffic::RequestKind,
     store::{HeldRumor, RumorSource},
     streams::{Delivery, Verdict},
     turn::Turn,
+    verification_queue::PendingVerification,
 };
 use crate::{clock::HybridTime, peer_id::PeerId, time::micros};
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Notes that the origin has to be asked about an id, under which this node has `taken` a message with that digest.
-    pub(super) fn doubt(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, taken: Option<u64>) {
+    pub(super) fn verify_later(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, taken: Option<u64>) {
         if id.origin().is_some_and(|origin| origin != self.me && turn.view.can_ask(origin)) {
             let until = micros(turn.now) + micros(self.config.retained_age);
             let limit = self.config.wanted.max(1);
-            self.traffic_mut().doubts.get_or_insert_default().add(id, Doubt { taken, until }, limit);
+            self.traffic_mut().verification_queue.get_or_insert_default().add(
+                id,
+                PendingVerification { taken, until },
+                limit,
+            );
         }
     }
 
-    /// Doubts a rumor that is held, unless its origin has been asked already.
-    pub(super) fn doubt_held(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>) {
+    /// Queues a held rumor for verification, unless its origin has been asked already.
+    pub(super) fn verify_held_later(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>) {
         let Some(held) = self.store.get(id) else { return };
         match held.source {
-            RumorSource::Relay => self.doubt(turn, id, held.message.digest()),
-            RumorSource::Regained => self.doubt(turn, id, None),
+            RumorSource::Relay => self.verify_later(turn, id, held.message.digest()),
+            RumorSource::Regained => self.verify_later(turn, id, None),
             RumorSource::Own | RumorSource::Verified => {}
         }
     }
 
-    /// Doubts the rumors in those parts of a peer's page for which this node holds the same ids and other messages.
+    /// Queues the rumors in those parts of a peer's page for which this node holds the same ids and other messages.
     pub(super) fn compare_messages(&mut self, turn: &Turn<'_, P, M>, page: &Page<P>) {
         for id in self.store.differing(page) {
-            self.doubt_held(turn, &id);
+            self.verify_held_later(turn, &id);
         }
     }
 
     /// Asks the next origin, if it is time for that. Returns whether it was.
     pub(super) fn ask_origin(&mut self, turn: &mut Turn<'_, P, M>) -> bool {
         let batch = self.config.batch;
-        let Some((origin, ids)) = self.doubts().and_then(|doubts| doubts.begin_request(batch)) else { return false };
+        let Some((origin, ids)) = self.verification_queue().and_then(|queue| queue.begin_request(batch)) else {
+            return false;
+        };
         self.send(turn, origin, RequestKind::Verify(ids));
         true
     }
 
     /// Handles the answer of an origin, or `None` if the request has failed.
     pub(super) fn origin_answered(&mut self, turn: &mut Turn<'_, P, M>, ids: &[Id<P>], answer: Option<Answer<P, M>>) {
-        let mut has_settled = false;
+        let mut has_verified = false;
         if let Some(Answer::Rumors { rumors, more, .. }) = answer {
             for id in ids {
                 let supplied = rumors.iter().find(|rumor| rumor.id == *id);
                 // an origin that was restarted holds only what relays have sent it
                 let real = supplied.filter(|rumor| rumor.hop == 1);
-                let can_settle = real.map_or(supplied.is_some() || !more, |real| {
+                let can_verify = real.map_or(supplied.is_some() || !more, |real| {
                     self.has_room(real.size) && !self.is_over_share(turn, id)
                 });
-                if can_settle && let Some(doubt) = self.doubts().and_then(|doubts| doubts.remove(id)) {
-                    has_settled = true;
+                if can_verify && let Some(pending) = self.verification_queue().and_then(|queue| queue.remove(id)) {
+                    has_verified = true;
                     if let Some(real) = real {
-                        self.correct(turn, real, doubt);
+                        self.correct(turn, real, pending);
                     }
                     if let Some(held) = self.store.get_mut(id) {
                         held.source = RumorSource::Verified;
@@ -80,17 +86,18 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                 }
             }
         }
-        if let Some(doubts) = self.doubts() {
-            doubts.end_request(has_settled);
+        if let Some(queue) = self.verification_queue() {
+            queue.end_request(has_verified);
         }
     }
 
     /// Runs and holds the origin's own version of a rumor, if this node had another one.
-    fn correct(&mut self, turn: &mut Turn<'_, P, M>, real: &Rumor<P, M>, doubt: Doubt) {
+    fn correct(&mut self, turn: &mut Turn<'_, P, M>, real: &Rumor<P, M>, pending: PendingVerification) {
         let id = &real.id;
         let held = self.store.get(id);
         // A message without a digest may have been changed by an honest relay, so it may have been run.
-        let is_missed = matches!((doubt.taken, real.message.digest()), (Some(taken), Some(digest)) if taken != digest);
+        let is_missed =
+            matches!((pending.taken, real.message.digest()), (Some(taken), Some(digest)) if taken != digest);
         if !is_missed && held.is_none_or(|held| held.hash(id) == stable_hash(id, &real.message)) {
             return;
         }

@@ -11,9 +11,9 @@ use super::arcs::Handover;
 use crate::{
     rumor::{
         Output, Timer, Token,
-        doubts::Doubts,
         message::{Id, Size},
         repair::wants::Wants,
+        verification_queue::VerificationQueue,
     },
     time::{Micros, micros},
 };
@@ -36,7 +36,7 @@ impl crate::rumor::GossipConfig {
 pub(crate) struct Traffic<P> {
     pub(crate) wants: Wants<P>,
     /// Boxed, because a node rarely has any.
-    pub(crate) doubts: Option<Box<Doubts<P>>>,
+    pub(crate) verification_queue: Option<Box<VerificationQueue<P>>>,
     pub(crate) queue: VecDeque<QueuedRumor<P>>,
     /// The calm rumors of others, which wait to be spread together.
     pub(crate) calm: VecDeque<QueuedRumor<P>>,
@@ -142,7 +142,7 @@ pub(crate) enum RequestKind<P> {
         replacements: u8,
     },
     Pull(Arc<[Id<P>]>),
-    /// A pull of doubted rumors from their origin.
+    /// A pull that verifies rumors with their origin.
     Verify(Arc<[Id<P>]>),
 }
 
@@ -161,7 +161,7 @@ impl<P> Default for Traffic<P> {
     fn default() -> Self {
         Traffic {
             wants: Wants::default(),
-            doubts: None,
+            verification_queue: None,
             queue: VecDeque::new(),
             calm: VecDeque::new(),
             young: Vec::new(),
@@ -184,7 +184,7 @@ impl<P: Copy + Ord> Traffic<P> {
             && self.far_offers.is_empty()
             && self.sent.is_empty()
             && self.own.is_empty()
-            && self.doubts.as_deref().is_none_or(Doubts::is_empty)
+            && self.verification_queue.as_deref().is_none_or(VerificationQueue::is_empty)
     }
 
     /// Returns the number of rumors that wait to be spread.

@@ -47,8 +47,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.expire(turn.now);
         let retained = turn.view.clock(turn.now).saturating_sub(self.config.retained_age);
         self.ledger.drop_past(self.config.past_streams, retained);
-        if let Some(doubts) = self.doubts() {
-            doubts.tick(micros(turn.now));
+        if let Some(queue) = self.verification_queue() {
+            queue.tick(micros(turn.now));
         }
         if !self.stay.may_fetch() && !self.hands_out_rumors() {
             return self.schedule.rest();

@@ -1,4 +1,4 @@
-//! [`Doubts`]: the rumors about which this node has to ask their origins.
+//! [`VerificationQueue`]: the rumors about which this node has to ask their origins.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -9,30 +9,30 @@ use crate::time::Micros;
 
 /// The rumors that may be forged. One origin is asked at a time, and the origins take turns.
 #[derive(Clone, Debug)]
-pub(super) struct Doubts<P> {
-    open: BTreeMap<Id<P>, Doubt>,
+pub(super) struct VerificationQueue<P> {
+    open: BTreeMap<Id<P>, PendingVerification>,
     /// The last id that was asked for.
     last: Option<Id<P>>,
     is_asking: bool,
-    /// Whether a request has settled nothing since the last tick.
+    /// Whether a request has verified nothing since the last tick.
     is_paused: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Doubt {
+pub(super) struct PendingVerification {
     /// The digest of the message that the node has taken under this id, if it can tell.
     pub(super) taken: Option<u64>,
     /// The time after which the origin no longer holds the rumor.
     pub(super) until: Micros,
 }
 
-impl<P> Default for Doubts<P> {
+impl<P> Default for VerificationQueue<P> {
     fn default() -> Self {
-        Doubts { open: BTreeMap::new(), last: None, is_asking: false, is_paused: false }
+        VerificationQueue { open: BTreeMap::new(), last: None, is_asking: false, is_paused: false }
     }
 }
 
-impl<P: Copy + Ord> Doubts<P> {
+impl<P: Copy + Ord> VerificationQueue<P> {
     pub(super) fn len(&self) -> usize {
         self.open.len()
     }
@@ -41,14 +41,14 @@ impl<P: Copy + Ord> Doubts<P> {
         self.open.is_empty()
     }
 
-    /// Adds a doubt about a numbered id, unless it is in doubt already or `limit` ids are.
-    pub(super) fn add(&mut self, id: &Id<P>, doubt: Doubt, limit: usize) {
+    /// Adds a numbered id, unless it is queued already or `limit` ids are.
+    pub(super) fn add(&mut self, id: &Id<P>, pending: PendingVerification, limit: usize) {
         if self.open.len() < limit {
-            self.open.entry(id.clone()).or_insert(doubt);
+            self.open.entry(id.clone()).or_insert(pending);
         }
     }
 
-    pub(super) fn remove(&mut self, id: &Id<P>) -> Option<Doubt> {
+    pub(super) fn remove(&mut self, id: &Id<P>) -> Option<PendingVerification> {
         self.open.remove(id)
     }
 
@@ -67,15 +67,15 @@ impl<P: Copy + Ord> Doubts<P> {
         Some((origin, ids))
     }
 
-    /// Notes the end of the request. If it has settled nothing, the next one waits for a tick.
-    pub(super) fn end_request(&mut self, has_settled: bool) {
+    /// Notes the end of the request. If it has verified nothing, the next one waits for a tick.
+    pub(super) fn end_request(&mut self, has_verified: bool) {
         self.is_asking = false;
-        self.is_paused = !has_settled;
+        self.is_paused = !has_verified;
     }
 
-    /// Ends a pause, and drops the doubts that no origin can settle any more.
+    /// Ends a pause, and drops the ids that no origin can verify any more.
     pub(super) fn tick(&mut self, now: Micros) {
         self.is_paused = false;
-        self.open.retain(|_, doubt| doubt.until >= now);
+        self.open.retain(|_, pending| pending.until >= now);
     }
 }
