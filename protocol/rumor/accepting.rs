@@ -15,6 +15,7 @@ use std::{
 use super::{
     delivering::Receiver,
     gossip::Gossip,
+    invocation::Invocation,
     message::{Answer, Content, Id, Rumor},
     push::{
         arcs::Handover,
@@ -23,7 +24,6 @@ use super::{
     repair::{arriving::LONG_PUSH, wants::Expected},
     store::{HeldRumor, RumorSource},
     streams::{Delivery, Position, Verdict},
-    turn::Turn,
 };
 use crate::{clock::HybridTime, peer_id::PeerId, time::micros};
 
@@ -49,35 +49,39 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Takes a rumor. It `is_covered` if its arcs bring it to all members.
     pub(super) fn accept(
         &mut self,
-        turn: &mut Turn<'_, P, M>,
+        invocation: &mut Invocation<'_, P, M>,
         from: Option<P>,
         mut rumor: Rumor<P, M>,
         is_covered: bool,
     ) -> Answer<P, M> {
         if rumor.stamp == HybridTime::ZERO {
             // a reference node stamps nothing, so the first node that its rumor reaches does
-            rumor.stamp = turn.view.clock(turn.now);
+            rumor.stamp = invocation.view.clock(invocation.now);
         }
-        if let Break(answer) = self.admit(turn, &rumor) {
+        if let Break(answer) = self.admit(invocation, &rumor) {
             return answer;
         }
-        let expected = self.arrived(&rumor.id, turn.out);
-        let is_covered = is_covered || expected.arcs.iter().any(|arc| self.covers(turn, arc));
-        self.queue(turn, &rumor);
-        self.pass_on(turn, rumor, Route { from, is_covered, expected });
+        let expected = self.arrived(&rumor.id, invocation.out);
+        let is_covered = is_covered || expected.arcs.iter().any(|arc| self.covers(invocation, arc));
+        self.queue(invocation, &rumor);
+        self.pass_on(invocation, rumor, Route { from, is_covered, expected });
         Answer::Fresh
     }
 
-    fn admit(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>> {
+    fn admit(&mut self, invocation: &mut Invocation<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>> {
         self.close_if_forged(&rumor.id);
-        self.check_standing(turn, rumor)?;
-        self.check_novelty(turn, rumor)?;
-        self.check_room(turn, rumor)
+        self.check_standing(invocation, rumor)?;
+        self.check_novelty(invocation, rumor)?;
+        self.check_room(invocation, rumor)
     }
 
     /// Refuses a rumor that this node has no stay for, or that no clock can have stamped.
-    fn check_standing(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>> {
-        if !turn.view.believes(rumor.stamp) {
+    fn check_standing(
+        &mut self,
+        invocation: &mut Invocation<'_, P, M>,
+        rumor: &Rumor<P, M>,
+    ) -> ControlFlow<Answer<P, M>> {
+        if !invocation.view.believes(rumor.stamp) {
             return Break(Answer::Disbelieved(rumor.stamp));
         }
         if self.stay.awaits_stamp() {
@@ -85,24 +89,28 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return if rumor.message.is_news() { Continue(()) } else { Break(Answer::Busy) };
         }
         if !self.is_in_group() {
-            self.arrived(&rumor.id, turn.out);
+            self.arrived(&rumor.id, invocation.out);
             return Break(Answer::Had);
         }
         Continue(())
     }
 
     /// Answers for a rumor that this node has had, or has no use for.
-    fn check_novelty(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>> {
+    fn check_novelty(
+        &mut self,
+        invocation: &mut Invocation<'_, P, M>,
+        rumor: &Rumor<P, M>,
+    ) -> ControlFlow<Answer<P, M>> {
         let id = &rumor.id;
         let has_expired = rumor.age > self.config.age_limit(rumor.urgency);
         // only a cursor remembers a rumor for longer than it is retained
         if self.is_new(id) && (rumor.previous.is_some() || !has_expired) {
             return Continue(());
         }
-        self.arrived(id, turn.out);
+        self.arrived(id, invocation.out);
         if self.lacks(id) {
             if self.is_worth_holding(rumor) {
-                let born = micros(turn.now) - micros(rumor.age);
+                let born = micros(invocation.now) - micros(rumor.age);
                 self.hold(id, HeldRumor::new(rumor.clone(), born, RumorSource::Regained));
             } else {
                 self.ledger.note_release(id);
@@ -112,7 +120,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             && held.message.digest() != rumor.message.digest()
         {
             // One of the two messages is forged. An opaque id has no origin to ask, so its messages are not hashed.
-            self.verify_held_later(turn, id);
+            self.verify_held_later(invocation, id);
         }
         Break(Answer::Had)
     }
@@ -122,42 +130,43 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Refuses a rumor for now. A comparison brings it later.
-    fn check_room(&mut self, turn: &mut Turn<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>> {
+    fn check_room(&mut self, invocation: &mut Invocation<'_, P, M>, rumor: &Rumor<P, M>) -> ControlFlow<Answer<P, M>> {
         let id = &rumor.id;
         let is_too_long = matches!(id, Id::Opaque(text) if text.len() > MAX_OPAQUE_ID);
         let can_wait = rumor.previous.is_some() && self.order.can_hold_back(&self.config);
         // a node that stops still runs the rumors that it has accepted, and so takes those that they wait for
-        let is_too_late = turn.view.is_stopping() && rumor.previous.is_some() && !self.order.is_awaited(id);
-        if is_too_long || is_too_late || !self.has_room(rumor.size) || (!can_wait && self.is_over_share(turn, id)) {
-            self.quicken_comparisons(turn);
+        let is_too_late = invocation.view.is_stopping() && rumor.previous.is_some() && !self.order.is_awaited(id);
+        if is_too_long || is_too_late || !self.has_room(rumor.size) || (!can_wait && self.is_over_share(invocation, id))
+        {
+            self.quicken_comparisons(invocation);
             return Break(Answer::Busy);
         }
         Continue(())
     }
 
     /// Returns whether the origin of a rumor has used up its share of the node. The node then neither accepts nor pulls the rumor.
-    pub(super) fn is_over_share(&self, turn: &Turn<'_, P, M>, id: &Id<P>) -> bool {
-        self.order.refuses(&self.ledger, id, &self.config) || !turn.view.has_room_for(id.origin())
+    pub(super) fn is_over_share(&self, invocation: &Invocation<'_, P, M>, id: &Id<P>) -> bool {
+        self.order.refuses(&self.ledger, id, &self.config) || !invocation.view.has_room_for(id.origin())
     }
 
     /// Gives a new rumor to its stream, or has it run at once if it has none.
-    fn queue(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>) {
+    fn queue(&mut self, invocation: &Invocation<'_, P, M>, rumor: &Rumor<P, M>) {
         if let (Some((stream, sequence)), Some(previous), Some(claim)) =
             (rumor.id.place(), rumor.previous, self.claim())
         {
             let previous = Position { sequence: sequence.saturating_sub(1), ..previous };
-            let node = Receiver { now: turn.now, view: turn.view, config: &self.config };
+            let node = Receiver { now: invocation.now, view: invocation.view, config: &self.config };
             self.order.add(&mut self.ledger, claim, &node, (stream, previous), rumor);
         } else {
-            self.queue_streamless(turn, rumor);
+            self.queue_streamless(invocation, rumor);
         }
         // Only the sender vouches for the age, and no comparison would show a forgery that is about to expire.
         if self.config.expires_soon(rumor.urgency, rumor.age) && self.is_from_stay(rumor) {
-            self.verify_later(turn, &rumor.id, rumor.message.digest());
+            self.verify_later(invocation, &rumor.id, rumor.message.digest());
         }
     }
 
-    fn queue_streamless(&mut self, turn: &Turn<'_, P, M>, rumor: &Rumor<P, M>) {
+    fn queue_streamless(&mut self, invocation: &Invocation<'_, P, M>, rumor: &Rumor<P, M>) {
         let verdict = match self.claim() {
             // membership tells old news from new by itself
             _ if rumor.message.is_news() => Verdict::Run,
@@ -167,7 +176,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             // a former process of this node has started the rumor, and has run it
             _ => Verdict::Skip,
         };
-        self.cache_id(turn.now, rumor);
+        self.cache_id(invocation.now, rumor);
         match verdict {
             Verdict::Run => self.order.push(Delivery::Run(rumor.id.clone(), rumor.message.clone())),
             Verdict::Overflow => self.order.note_overflow(),
@@ -189,17 +198,17 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Holds a rumor for others, also one from before the stay, and spreads it by its arcs or as an epidemic.
-    fn pass_on(&mut self, turn: &mut Turn<'_, P, M>, rumor: Rumor<P, M>, route: Route<P>) {
+    fn pass_on(&mut self, invocation: &mut Invocation<'_, P, M>, rumor: Rumor<P, M>, route: Route<P>) {
         let Route { from, is_covered, expected } = route;
         let &Rumor { age, urgency, size, .. } = &rumor;
         if !urgency.is_calm() && !is_covered {
-            self.quicken_comparisons(turn);
+            self.quicken_comparisons(invocation);
         }
         if !self.is_worth_holding(&rumor) {
             return self.ledger.note_release(&rumor.id);
         }
         let is_young = age < self.fresh_age();
-        let is_fresh = is_young && !self.has_arcs_under_way(turn.now);
+        let is_fresh = is_young && !self.has_arcs_under_way(invocation.now);
         // A rumor from before the stay has been spread, unless it has just started and its sender relies on this node. The nodes that have
         // entered with this one might take its push for the beginning of their stays.
         let is_spreading = self.is_from_stay(&rumor) || (is_young && !expected.compared);
@@ -207,16 +216,16 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let id = rumor.id.clone();
         // A reference node must not get the rumor back.
         let pushed_to = match from {
-            Some(sender) if turn.view.is_reference(sender) => vec![sender],
+            Some(sender) if invocation.view.is_reference(sender) => vec![sender],
             _ => Vec::new(),
         };
-        let born = micros(turn.now) - micros(age);
+        let born = micros(invocation.now) - micros(age);
         self.hold(&id, HeldRumor { waiting: spreads, pushed_to, ..HeldRumor::new(rumor, born, RumorSource::Relay) });
         if spreads {
-            self.begin_epidemic(turn, QueuedRumor { id: id.clone(), size, from, arc: None }, urgency.is_calm());
+            self.begin_epidemic(invocation, QueuedRumor { id: id.clone(), size, from, arc: None }, urgency.is_calm());
         }
         for arc in expected.arcs {
-            self.serve_offered_arc(turn, &id, size.wire, arc);
+            self.serve_offered_arc(invocation, &id, size.wire, arc);
         }
     }
 
@@ -225,21 +234,27 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.tick_length() * FRESH_TICKS
     }
 
-    fn begin_epidemic(&mut self, turn: &Turn<'_, P, M>, queued: QueuedRumor<P>, is_calm: bool) {
-        if is_calm && turn.view.len() < 2 {
+    fn begin_epidemic(&mut self, invocation: &Invocation<'_, P, M>, queued: QueuedRumor<P>, is_calm: bool) {
+        if is_calm && invocation.view.len() < 2 {
             // This node has nobody to pass it to, unless the rumor itself names members.
-            self.calm_due = self.calm_due.max(micros(turn.now) + micros(self.config.calm_interval));
+            self.calm_due = self.calm_due.max(micros(invocation.now) + micros(self.config.calm_interval));
         }
         self.enqueue(if is_calm { QueueKind::Calm } else { QueueKind::Main }, queued);
     }
 
     /// Serves an arc that came with the offer of a rumor of so many bytes.
-    fn serve_offered_arc(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, bytes: usize, mut arc: Handover) {
+    fn serve_offered_arc(
+        &mut self,
+        invocation: &mut Invocation<'_, P, M>,
+        id: &Id<P>,
+        bytes: usize,
+        mut arc: Handover,
+    ) {
         // The arc is handed over a second time, and this node lacked the rumor. Links lose nothing, so the first relay has probably
         // served nobody. The rumor is therefore pushed, because offers would cost a round trip on each level of the tree.
-        if arc.repeats == 1 && bytes < LONG_PUSH && self.ring(turn).is_some_and(|ring| ring.linked.is_some()) {
+        if arc.repeats == 1 && bytes < LONG_PUSH && self.ring(invocation).is_some_and(|ring| ring.linked.is_some()) {
             arc.repeats = 0;
         }
-        self.take_arc(turn, id, arc);
+        self.take_arc(invocation, id, arc);
     }
 }

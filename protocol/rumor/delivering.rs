@@ -6,9 +6,9 @@ use super::{
     Context, Output, View,
     config::GossipConfig,
     gossip::Gossip,
+    invocation::Invocation,
     message::{Content, Id, Request},
     streams::{Claim, Delivery, Head, Ledger, Position, StayEnd, StreamId, Turnstile},
-    turn::Turn,
 };
 use crate::{
     clock::{Birth, HybridTime},
@@ -84,18 +84,23 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Notes what a request shows of the sender's view. Only a push or an offer says that it lists this node as a member.
-    pub(super) fn note_addressed(&mut self, turn: &Turn<'_, P, M>, from: Option<P>, request: &Request<P, M>) {
+    pub(super) fn note_addressed(
+        &mut self,
+        invocation: &Invocation<'_, P, M>,
+        from: Option<P>,
+        request: &Request<P, M>,
+    ) {
         if self.is_in_group() {
             return;
         }
         let stamp = match request {
             // an own rumor that comes back was sent from outside, so its stamp says nothing of when the node was listed
             Request::Push(rumor) if rumor.stamp > HybridTime::ZERO && rumor.id.origin() != Some(self.me) => {
-                rumor.stamp.min(turn.view.clock(turn.now))
+                rumor.stamp.min(invocation.view.clock(invocation.now))
             }
             // An offer has no stamp. It can be for a rumor that has just started, and after a comparison for any that is retained.
             Request::Push(_) | Request::Offer(_) => {
-                turn.view.clock(turn.now).saturating_sub(self.paths().patience(from).hedge())
+                invocation.view.clock(invocation.now).saturating_sub(self.paths().patience(from).hedge())
             }
             Request::Pull(_) | Request::Compare { .. } => return,
         };
@@ -219,12 +224,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Gives the next own rumor for a service its stream, and returns the position before it.
     pub(super) fn continue_stream(
         &mut self,
-        turn: &Turn<'_, P, M>,
+        invocation: &Invocation<'_, P, M>,
         service: &str,
         stamp: HybridTime,
     ) -> (StreamId<P>, Position) {
         self.ledger.open_stream(service).unwrap_or_else(|| {
-            let stream = StreamId { origin: self.me, token: turn.draw_token(stamp) };
+            let stream = StreamId { origin: self.me, token: invocation.draw_token(stamp) };
             self.ledger.open(service, stream);
             (stream, Position::default())
         })

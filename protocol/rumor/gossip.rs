@@ -7,6 +7,7 @@ use rand::RngExt;
 use super::{
     BroadcastError, Context, Input, Load, Manner, Output, Timer, Token, View,
     config::GossipConfig,
+    invocation::Invocation,
     message::{Answer, Content, Id, Page, Request, Rumor, Size, Urgency},
     push::{
         arcs::Handover,
@@ -19,7 +20,6 @@ use super::{
     stay::Stay,
     store::{BirthLimits, HeldRumor, RumorSource, Store},
     streams::{Ledger, Order, StreamId},
-    turn::Turn,
     verification_queue::VerificationQueue,
 };
 use crate::{
@@ -206,12 +206,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         size: impl Into<Size>,
         out: &mut Vec<Output<P, M>>,
     ) -> Result<Id<P>, BroadcastError> {
-        self.begin_broadcast(&mut context.turn(out), manner, message, size.into())
+        self.begin_broadcast(&mut context.invocation(out), manner, message, size.into())
     }
 
     fn begin_broadcast(
         &mut self,
-        turn: &mut Turn<'_, P, M>,
+        invocation: &mut Invocation<'_, P, M>,
         manner: Manner,
         message: M,
         size: Size,
@@ -221,35 +221,35 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             return Err(BroadcastError::Busy { in_flight: own });
         }
         let urgency = manner.urgency;
-        let rumor = self.stamp_own(turn, manner, message, size);
+        let rumor = self.stamp_own(invocation, manner, message, size);
         let id = rumor.id.clone();
         if let Some((stream, sequence)) = id.place() {
             self.traffic_mut().own.insert((stream.token, sequence), 0);
         }
-        self.hold(&id, HeldRumor { waiting: true, ..HeldRumor::new(rumor, micros(turn.now), RumorSource::Own) });
+        self.hold(&id, HeldRumor { waiting: true, ..HeldRumor::new(rumor, micros(invocation.now), RumorSource::Own) });
         self.enqueue(QueueKind::Main, QueuedRumor { id: id.clone(), size, from: None, arc: None });
-        if !urgency.is_calm() && self.ring(turn).is_none() {
-            self.quicken_comparisons(turn);
+        if !urgency.is_calm() && self.ring(invocation).is_none() {
+            self.quicken_comparisons(invocation);
         }
-        self.send_waiting(turn);
+        self.send_waiting(invocation);
         Ok(id)
     }
 
     /// Gives an own rumor its id, its stamp and its place, and notes it in the ledger.
-    fn stamp_own(&mut self, turn: &Turn<'_, P, M>, manner: Manner, message: M, size: Size) -> Rumor<P, M> {
+    fn stamp_own(&mut self, invocation: &Invocation<'_, P, M>, manner: Manner, message: M, size: Size) -> Rumor<P, M> {
         let Manner { urgency, replay } = manner;
-        let stamp = turn.view.clock(turn.now).max(self.ledger.end());
+        let stamp = invocation.view.clock(invocation.now).max(self.ledger.end());
         let age = Duration::ZERO;
         // a hop limit lets members miss rumors on purpose
         if message.is_news() || self.config.hop_limit.is_some() {
-            let (token, last) = self.last_streamless.unwrap_or_else(|| (turn.draw_token(stamp), 0));
+            let (token, last) = self.last_streamless.unwrap_or_else(|| (invocation.draw_token(stamp), 0));
             self.last_streamless = Some((token, last + 1));
             let id = StreamId { origin: self.me, token }.rumor(last + 1);
             let rumor = Rumor { id, hop: 0, stamp, previous: None, age, urgency, replay, size, message };
-            self.cache_id(turn.now, &rumor);
+            self.cache_id(invocation.now, &rumor);
             return rumor;
         }
-        let (stream, previous) = self.continue_stream(turn, message.service(), stamp);
+        let (stream, previous) = self.continue_stream(invocation, message.service(), stamp);
         let position = previous.then(stamp, message.messages(), replay);
         Order::<P, M>::note_own(&mut self.ledger, stream, message.service(), position);
         let id = stream.rumor(position.sequence);
@@ -265,49 +265,49 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         request: Request<P, M>,
         out: &mut Vec<Output<P, M>>,
     ) -> Answer<P, M> {
-        let (answer, _) = self.answer(&mut context.turn(out), from, request, None);
+        let (answer, _) = self.answer(&mut context.invocation(out), from, request, None);
         answer
     }
 
     /// Returns the answer to a request, and whether this node has taken its arc.
     pub(super) fn answer(
         &mut self,
-        turn: &mut Turn<'_, P, M>,
+        invocation: &mut Invocation<'_, P, M>,
         from: Option<P>,
         request: Request<P, M>,
         arc: Option<Handover>,
     ) -> (Answer<P, M>, bool) {
-        self.report_overdue_tick(turn.now);
-        self.note_addressed(turn, from, &request);
+        self.report_overdue_tick(invocation.now);
+        self.note_addressed(invocation, from, &request);
         // An arc belongs to the rumor of a push, or to the first rumor of an offer.
         let handover = match (&request, arc) {
             (Request::Push(rumor), Some(arc)) => Some((rumor.id.clone(), arc)),
             (Request::Offer(ids), Some(arc)) => ids.first().map(|id| (id.clone(), arc)),
             _ => None,
         };
-        let is_covered = handover.as_ref().is_some_and(|(_, arc)| self.covers(turn, arc));
+        let is_covered = handover.as_ref().is_some_and(|(_, arc)| self.covers(invocation, arc));
         let answer = match request {
-            Request::Push(rumor) => self.accept(turn, from, rumor, is_covered),
+            Request::Push(rumor) => self.accept(invocation, from, rumor, is_covered),
             Request::Offer(ids) => {
-                self.offered(turn, from, &ids);
+                self.offered(invocation, from, &ids);
                 Answer::Noted
             }
-            Request::Pull(ids) => self.supply(turn, from, &ids),
-            Request::Compare { hash, .. } if hash == self.hash(turn.now) => Answer::Same,
+            Request::Pull(ids) => self.supply(invocation, from, &ids),
+            Request::Compare { hash, .. } if hash == self.hash(invocation.now) => Answer::Same,
             Request::Compare { after, buckets, .. } => {
-                let since = self.arriving_since(turn.now);
+                let since = self.arriving_since(invocation.now);
                 // a rumor that is held shows its head by itself, once its arcs have had their time
                 let is_gone = |id: &Id<P>| self.store.get(id).is_none();
-                let heads = self.ledger.heads_unlike(&buckets, is_gone, self.config.page.max(1), turn.chance);
+                let heads = self.ledger.heads_unlike(&buckets, is_gone, self.config.page.max(1), invocation.chance);
                 Answer::Differs(Page { heads, ..self.store.page(after, self.config.page, since) })
             }
         };
         let is_accepted = matches!(answer, Answer::Fresh | Answer::Had | Answer::Noted);
         let has_taken_arc = match handover {
-            Some((id, arc)) if is_accepted => self.take_arc(turn, &id, arc),
+            Some((id, arc)) if is_accepted => self.take_arc(invocation, &id, arc),
             _ => false,
         };
-        self.send_waiting(turn);
+        self.send_waiting(invocation);
         (answer, has_taken_arc)
     }
 
@@ -318,47 +318,47 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         input: Input<P, M>,
         out: &mut Vec<Output<P, M>>,
     ) {
-        self.handle_input(&mut context.turn(out), input);
+        self.handle_input(&mut context.invocation(out), input);
     }
 
-    fn handle_input(&mut self, turn: &mut Turn<'_, P, M>, input: Input<P, M>) {
+    fn handle_input(&mut self, invocation: &mut Invocation<'_, P, M>, input: Input<P, M>) {
         if !matches!(input, Input::Start) {
-            self.report_overdue_tick(turn.now);
+            self.report_overdue_tick(invocation.now);
         }
         match input {
             Input::Start => {
                 // A random time within the first tick, so that nodes that start together do not tick together.
-                let after = self.tick_length().mul_f64(turn.chance.random_range(0.0..1.0));
-                self.set_tick(turn, after);
-                self.look_at_traffic(turn);
+                let after = self.tick_length().mul_f64(invocation.chance.random_range(0.0..1.0));
+                self.set_tick(invocation, after);
+                self.look_at_traffic(invocation);
             }
-            Input::Enter { through } => self.enter(turn, through),
-            Input::Timer(Timer::Tick) => self.tick(turn),
-            Input::Timer(Timer::Calm) => self.look_at_traffic(turn),
-            Input::Differs { peer } => self.differs(turn, peer),
+            Input::Enter { through } => self.enter(invocation, through),
+            Input::Timer(Timer::Tick) => self.tick(invocation),
+            Input::Timer(Timer::Calm) => self.look_at_traffic(invocation),
+            Input::Differs { peer } => self.differs(invocation, peer),
             Input::Answer { token, from, answer } => {
-                if let Some(sent) = self.finish_request(token, turn.now, turn.out) {
-                    self.answered(turn, token, sent, answer);
+                if let Some(sent) = self.finish_request(token, invocation.now, invocation.out) {
+                    self.answered(invocation, token, sent, answer);
                 } else if self.is_current_comparison(token) {
-                    self.compared(turn, from, answer);
+                    self.compared(invocation, from, answer);
                 } else {
-                    self.compared_late(turn, from, answer);
+                    self.compared_late(invocation, from, answer);
                 }
             }
             Input::Refusal { token, from } => {
                 if self.is_current_comparison(token) {
-                    self.comparison_refused(turn, from);
+                    self.comparison_refused(invocation, from);
                 }
             }
             Input::Failure { token } => {
-                if let Some(sent) = self.finish_request(token, turn.now, turn.out) {
-                    self.failed(turn, token, sent);
+                if let Some(sent) = self.finish_request(token, invocation.now, invocation.out) {
+                    self.failed(invocation, token, sent);
                 } else if self.is_current_comparison(token) {
-                    self.comparison_failed(turn);
+                    self.comparison_failed(invocation);
                 }
             }
         }
-        self.send_waiting(turn);
+        self.send_waiting(invocation);
     }
 
     fn is_current_comparison(&self, token: Token) -> bool {
@@ -400,12 +400,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         sequences: RangeInclusive<u64>,
         out: &mut Vec<Output<P, M>>,
     ) {
-        let turn = &mut context.turn(out);
+        let invocation = &mut context.invocation(out);
         for sequence in sequences.take(self.config.wanted) {
-            self.note_holder(turn, &stream.rumor(sequence), holder, Discovery::Compared);
+            self.note_holder(invocation, &stream.rumor(sequence), holder, Discovery::Compared);
         }
-        self.quicken_comparisons(turn);
-        self.send_waiting(turn);
+        self.quicken_comparisons(invocation);
+        self.send_waiting(invocation);
     }
 
     /// Drops what is too old to be useful to any peer.

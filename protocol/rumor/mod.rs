@@ -92,6 +92,7 @@ mod custody;
 mod delivering;
 pub mod flow;
 mod gossip;
+mod invocation;
 mod message;
 mod names;
 mod push;
@@ -103,7 +104,6 @@ mod store;
 pub mod streams;
 #[cfg(test)]
 mod tests;
-mod turn;
 mod verification_queue;
 mod verifying;
 

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use super::{
     Output, Token,
     gossip::Gossip,
+    invocation::Invocation,
     message::{Answer, Content, Id, Size},
     push::{
         choice::choose,
@@ -14,7 +15,6 @@ use super::{
     },
     repair::wants::{Discovery, Expected, PullFailure},
     store::HeldRumor,
-    turn::Turn,
 };
 use crate::{peer_id::PeerId, time::micros};
 
@@ -37,13 +37,19 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Notes that a peer holds a rumor, if this node is in the group and lacks it. Returns whether it does.
-    pub(super) fn note_holder(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, from: P, discovery: Discovery) -> bool {
+    pub(super) fn note_holder(
+        &mut self,
+        invocation: &Invocation<'_, P, M>,
+        id: &Id<P>,
+        from: P,
+        discovery: Discovery,
+    ) -> bool {
         self.close_if_forged(id);
         if !self.is_in_group() || self.stay.awaits_stamp() || from == self.me || !self.lacks(id) {
             return false;
         }
         self.schedule.note_progress();
-        if !self.is_over_share(turn, id) {
+        if !self.is_over_share(invocation, id) {
             let limit = self.config.wanted;
             self.traffic_mut().wants.note(id, from, discovery, limit);
         }
@@ -51,24 +57,30 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Notes that `peers` hold a rumor, if this node lacks it. They are asked in this order.
-    pub(super) fn note_holders(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, peers: &[P], discovery: Discovery) {
+    pub(super) fn note_holders(
+        &mut self,
+        invocation: &Invocation<'_, P, M>,
+        id: &Id<P>,
+        peers: &[P],
+        discovery: Discovery,
+    ) {
         for peer in peers {
-            if !self.note_holder(turn, id, *peer, discovery) {
+            if !self.note_holder(invocation, id, *peer, discovery) {
                 break;
             }
         }
     }
 
-    pub(super) fn offered(&mut self, turn: &Turn<'_, P, M>, from: Option<P>, ids: &[Id<P>]) {
+    pub(super) fn offered(&mut self, invocation: &Invocation<'_, P, M>, from: Option<P>, ids: &[Id<P>]) {
         let Some(from) = from else { return };
         let mut sources = None;
         for id in ids {
             // A rumor that the cursor has passed is pulled within this node's zone if possible. A new one may not be there yet.
-            if self.is_far(turn, from) && self.has_seen(id) && self.lacks(id) {
-                let sources = sources.get_or_insert_with(|| self.sources(turn, from));
-                self.note_holders(turn, id, sources, Discovery::Offered);
+            if self.is_far(invocation, from) && self.has_seen(id) && self.lacks(id) {
+                let sources = sources.get_or_insert_with(|| self.sources(invocation, from));
+                self.note_holders(invocation, id, sources, Discovery::Offered);
             } else {
-                self.note_holder(turn, id, from, Discovery::Offered);
+                self.note_holder(invocation, id, from, Discovery::Offered);
             }
         }
     }
@@ -108,7 +120,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    pub(super) fn supply(&mut self, turn: &Turn<'_, P, M>, to: Option<P>, ids: &[Id<P>]) -> Answer<P, M> {
+    pub(super) fn supply(&mut self, invocation: &Invocation<'_, P, M>, to: Option<P>, ids: &[Id<P>]) -> Answer<P, M> {
         for id in ids {
             self.close_if_forged(id);
         }
@@ -117,11 +129,11 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let mut more = false;
         for id in ids {
             let supplied = match self.store.get(id) {
-                Some(held) if to.is_some_and(|to| self.is_on_its_way(turn, id, held.size, to)) => {
+                Some(held) if to.is_some_and(|to| self.is_on_its_way(invocation, id, held.size, to)) => {
                     more = true;
                     continue;
                 }
-                Some(held) => outgoing_rumor(id, held, micros(turn.now)),
+                Some(held) => outgoing_rumor(id, held, micros(invocation.now)),
                 None => continue,
             };
             if !rumors.is_empty() && total.saturating_add(supplied.size.wire) > self.config.transfer_bytes {
@@ -134,7 +146,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if !rumors.is_empty() {
             self.schedule.note_progress();
         }
-        Answer::Rumors { rumors, more, interruption: to.and_then(|to| turn.view.interruption(to)) }
+        Answer::Rumors { rumors, more, interruption: to.and_then(|to| invocation.view.interruption(to)) }
     }
 
     pub(super) fn finish_request(
@@ -155,22 +167,24 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     pub(super) fn answered(
         &mut self,
-        turn: &mut Turn<'_, P, M>,
+        invocation: &mut Invocation<'_, P, M>,
         token: Token,
         sent: SentRequest<P>,
         answer: Answer<P, M>,
     ) {
-        self.note_answer(turn, &sent);
+        self.note_answer(invocation, &sent);
         let ids = match &sent.what {
             RequestKind::Pull(ids) => ids,
-            RequestKind::Verify(ids) => return self.origin_answered(turn, ids, Some(answer)),
-            RequestKind::Push { .. } | RequestKind::Offer { .. } => return self.push_answered(turn, sent, &answer),
+            RequestKind::Verify(ids) => return self.origin_answered(invocation, ids, Some(answer)),
+            RequestKind::Push { .. } | RequestKind::Offer { .. } => {
+                return self.push_answered(invocation, sent, &answer);
+            }
         };
         let Answer::Rumors { rumors, more, interruption } = answer else {
-            return self.failed(turn, token, sent);
+            return self.failed(invocation, token, sent);
         };
         if let Some(interruption) = interruption
-            && turn.view.believes(interruption.returned.unwrap_or_default())
+            && invocation.view.believes(interruption.returned.unwrap_or_default())
         {
             self.note_interruption(interruption);
         }
@@ -182,7 +196,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             // Accept only what was asked for, so that an answer cannot bypass a full queue.
             if ids.contains(&rumor.id) {
                 let is_covered = false;
-                self.accept(turn, Some(sent.to), rumor, is_covered);
+                self.accept(invocation, Some(sent.to), rumor, is_covered);
             }
         }
         let outcome = if more && progress { PullFailure::LeftOver } else { PullFailure::NotHeld };
@@ -192,12 +206,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Handles the answer to a push or an offer that is no receipt.
-    fn push_answered(&mut self, turn: &mut Turn<'_, P, M>, sent: SentRequest<P>, answer: &Answer<P, M>) {
+    fn push_answered(&mut self, invocation: &mut Invocation<'_, P, M>, sent: SentRequest<P>, answer: &Answer<P, M>) {
         // A first peer that has the rumor has its arc, too, or starts an epidemic. One without a link may be a reference node.
-        let is_linked = self.ring(turn).is_some_and(|ring| ring.linked.is_none_or(|linked| linked.contains(sent.to)));
+        let is_linked =
+            self.ring(invocation).is_some_and(|ring| ring.linked.is_none_or(|linked| linked.contains(sent.to)));
         let is_served = !sent.awaits_receipt() && is_linked && matches!(answer, Answer::Fresh | Answer::Had);
         if sent.is_watched() && !is_served {
-            self.follow_up(turn, sent, NoReceipt::Declined);
+            self.follow_up(invocation, sent, NoReceipt::Declined);
         }
     }
 
@@ -208,10 +223,10 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    pub(super) fn failed(&mut self, turn: &mut Turn<'_, P, M>, token: Token, sent: SentRequest<P>) {
+    pub(super) fn failed(&mut self, invocation: &mut Invocation<'_, P, M>, token: Token, sent: SentRequest<P>) {
         if sent.is_watched() {
-            let why = if turn.view.is_silent(sent.to) { NoReceipt::Lost } else { NoReceipt::Failed };
-            return self.follow_up(turn, sent, why);
+            let why = if invocation.view.is_silent(sent.to) { NoReceipt::Lost } else { NoReceipt::Failed };
+            return self.follow_up(invocation, sent, why);
         }
         // The request was late, so another one serves its arc already.
         if sent.arc.is_some() {
@@ -223,32 +238,38 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                     self.traffic_mut().wants.unanswered(id, sent.to, token.number, PullFailure::Failed);
                 }
                 // there may be no other peer to ask
-                self.quicken_comparisons(turn);
+                self.quicken_comparisons(invocation);
             }
-            RequestKind::Verify(ids) => self.origin_answered(turn, &ids, None),
+            RequestKind::Verify(ids) => self.origin_answered(invocation, &ids, None),
             // the next rounds draw other peers
             RequestKind::Push { .. } if sent.is_notice && self.has_rounds() => {}
-            RequestKind::Push { id, .. } => self.replace_failed(turn, sent.to, Arc::new([*id]), REPLACEMENTS),
-            RequestKind::Offer { ids, replacements } => self.replace_failed(turn, sent.to, ids, replacements),
+            RequestKind::Push { id, .. } => self.replace_failed(invocation, sent.to, Arc::new([*id]), REPLACEMENTS),
+            RequestKind::Offer { ids, replacements } => self.replace_failed(invocation, sent.to, ids, replacements),
         }
     }
 
     /// Replaces a push or an offer that failed by an offer to another peer, so that the loss of a request does not
     /// narrow the spreading. If the rumor goes to the whole group, the same peer gets the offer.
-    pub(super) fn replace_failed(&mut self, turn: &mut Turn<'_, P, M>, failed: P, ids: Arc<[Id<P>]>, replacements: u8) {
+    pub(super) fn replace_failed(
+        &mut self,
+        invocation: &mut Invocation<'_, P, M>,
+        failed: P,
+        ids: Arc<[Id<P>]>,
+        replacements: u8,
+    ) {
         // nothing replaces a rumor that is no longer held, and comparison replaces calm rumors
         let calm = |id| self.store.get(id).is_none_or(|held| held.urgency.is_calm());
         if replacements == 0 || ids.iter().all(calm) {
             return;
         }
-        let goes_to_all = turn.view.len() <= turn.fanout + 1;
-        let peer = if goes_to_all && !turn.view.is_reference(failed) {
+        let goes_to_all = invocation.view.len() <= invocation.fanout + 1;
+        let peer = if goes_to_all && !invocation.view.is_reference(failed) {
             Some(failed)
         } else {
-            choose(turn.view, self.me, 1, Some(failed), turn.chance).first().copied()
+            choose(invocation.view, self.me, 1, Some(failed), invocation.chance).first().copied()
         };
         if let Some(peer) = peer {
-            self.offer(turn, peer, &ids, replacements - 1);
+            self.offer(invocation, peer, &ids, replacements - 1);
         }
     }
 }

@@ -26,10 +26,10 @@ use crate::{
     rumor::{
         Context, Output, Token, View,
         gossip::Gossip,
+        invocation::Invocation,
         message::{Answer, Content, Id, Request, Size},
         repair::arriving::LONG_PUSH,
         store::HeldRumor,
-        turn::Turn,
     },
 };
 
@@ -66,54 +66,60 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         (request, arc): (Request<P, M>, Handover),
         out: &mut Vec<Output<P, M>>,
     ) -> (Answer<P, M>, bool) {
-        self.answer(&mut context.turn(out), from, request, Some(arc))
+        self.answer(&mut context.invocation(out), from, request, Some(arc))
     }
 
     /// Returns what arcs need, if the group uses them. `hopLimit` and `round` describe an epidemic, and a fan-out of 1 would make a chain.
-    pub(crate) fn ring<'a>(&self, turn: &Turn<'a, P, M>) -> Option<RingView<'a, P>> {
-        let is_suited = self.config.hop_limit.is_none() && self.config.round.is_none() && turn.fanout > 1;
-        is_suited.then(|| turn.view.ring()).flatten().filter(|ring| !ring.members.is_empty())
+    pub(crate) fn ring<'a>(&self, invocation: &Invocation<'a, P, M>) -> Option<RingView<'a, P>> {
+        let is_suited = self.config.hop_limit.is_none() && self.config.round.is_none() && invocation.fanout > 1;
+        is_suited.then(|| invocation.view.ring()).flatten().filter(|ring| !ring.members.is_empty())
     }
 
     /// Returns the ring in the order that `arc` has, if the group uses arcs. A sender that knows no zones has the order of the ids.
-    pub(crate) fn ring_of<'a>(&self, turn: &Turn<'a, P, M>, arc: &Handover) -> Option<RingView<'a, P>> {
-        let ring = self.ring(turn)?;
+    pub(crate) fn ring_of<'a>(&self, invocation: &Invocation<'a, P, M>, arc: &Handover) -> Option<RingView<'a, P>> {
+        let ring = self.ring(invocation)?;
         let plain = ring.members.plain();
         Some(if plain.digest() == arc.view { RingView { members: plain, ..ring } } else { ring })
     }
 
     /// Returns whether the sender of an arc has the view of this node, so that the arcs of its rumor leave out no member.
-    pub(crate) fn covers(&self, turn: &Turn<'_, P, M>, arc: &Handover) -> bool {
-        self.ring_of(turn, arc).is_some_and(|ring| ring.members.digest() == arc.view)
+    pub(crate) fn covers(&self, invocation: &Invocation<'_, P, M>, arc: &Handover) -> bool {
+        self.ring_of(invocation, arc).is_some_and(|ring| ring.members.digest() == arc.view)
     }
 
     /// Sends an own rumor to its first peers, and returns their number. The answer to such a push is the result of the rumor's call, which
     /// can take any time. If it is not there soon, an offer of the same arc [asks for a receipt](Self::follow_up).
-    pub(crate) fn start_arcs(&mut self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>, id: &Id<P>) -> usize {
-        let mut whole = Handover::whole(ring.members, self.me, turn.chance);
+    pub(crate) fn start_arcs(
+        &mut self,
+        invocation: &mut Invocation<'_, P, M>,
+        ring: &RingView<'_, P>,
+        id: &Id<P>,
+    ) -> usize {
+        let mut whole = Handover::whole(ring.members, self.me, invocation.chance);
         whole.skip(ring.members.position_of(self.me));
         let is_first = true;
-        self.note_served(turn, id, Some(&whole), is_first);
+        self.note_served(invocation, id, Some(&whole), is_first);
         // a node outside the group keeps no links to it, and would always draw those of its first rumor
         let linked = if ring.linked.is_some() && ring.members.contains(self.me) { ring.linked } else { None };
         let drawn_from = RingView { linked, ..*ring };
-        let mut parts = self.split(turn, &drawn_from, id, &whole, &self.unfit(ring), UnlinkedParts::Separate);
+        let mut parts = self.split(invocation, &drawn_from, id, &whole, &self.unfit(ring), UnlinkedParts::Separate);
         if parts.is_empty() {
-            parts = whole.split(&drawn_from, self.me, turn.fanout, UnlinkedParts::Separate, &[], turn.chance);
+            parts =
+                whole.split(&drawn_from, self.me, invocation.fanout, UnlinkedParts::Separate, &[], invocation.chance);
         }
         let count = parts.len();
         for (peer, part) in parts {
-            if let Some(sent) = self.push_first(turn, peer, id) {
+            if let Some(sent) = self.push_first(invocation, peer, id) {
                 sent.arc = Some(part.clone());
             }
-            self.watch_last(turn, ring);
+            self.watch_last(invocation, ring);
         }
         count
     }
 
     /// Takes an arc for a rumor that is held or has been requested. Returns whether it has.
-    pub(crate) fn take_arc(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, mut arc: Handover) -> bool {
-        let Some(ring) = self.ring_of(turn, &arc) else { return false };
+    pub(crate) fn take_arc(&mut self, invocation: &Invocation<'_, P, M>, id: &Id<P>, mut arc: Handover) -> bool {
+        let Some(ring) = self.ring_of(invocation, &arc) else { return false };
         let Some(&HeldRumor { size, served, .. }) = self.store.get(id) else {
             return self.traffic.as_deref_mut().is_some_and(|traffic| traffic.wants.add_arc(id, arc));
         };
@@ -140,7 +146,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if !is_leaf && !self.has_room(size) {
             return false;
         }
-        self.note_served(turn, id, is_own.then_some(&arc), is_first);
+        self.note_served(invocation, id, is_own.then_some(&arc), is_first);
         if !is_leaf {
             self.enqueue_arc(id, size, arc, None);
         }
@@ -155,13 +161,19 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Brings a rumor to the members in an arc. The request to `failed` has just ended in a way that another one would, too.
-    pub(crate) fn serve(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, arc: Handover, failed: Option<P>) {
-        let Some(ring) = self.ring_of(turn, &arc) else { return };
+    pub(crate) fn serve(
+        &mut self,
+        invocation: &mut Invocation<'_, P, M>,
+        id: &Id<P>,
+        arc: Handover,
+        failed: Option<P>,
+    ) {
+        let Some(ring) = self.ring_of(invocation, &arc) else { return };
         let mut unfit = self.unfit(&ring);
         unfit.extend(failed);
-        let parts = self.split(turn, &ring, id, &arc, &unfit, UnlinkedParts::Joined);
+        let parts = self.split(invocation, &ring, id, &arc, &unfit, UnlinkedParts::Joined);
         if parts.is_empty() {
-            return self.serve_unfit(turn, &ring, id, arc, &unfit, failed);
+            return self.serve_unfit(invocation, &ring, id, arc, &unfit, failed);
         }
         // After two relays without a receipt, the members probably lack the rumor, and an offer would cost another round trip.
         let is_short = self.store.get(id).is_some_and(|held| held.size.wire < LONG_PUSH);
@@ -171,7 +183,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             let is_detour = arc.repeats == DETOUR_REPEATS && ring.members.separates(self.me, peer);
             let may_have = arc.repeats > 0 && !is_detour && !is_overdue;
             let possession = if may_have { Possession::Possible } else { Possession::Unlikely };
-            self.give(turn, &ring, id, (peer, part), possession);
+            self.give(invocation, &ring, id, (peer, part), possession);
         }
     }
 
@@ -185,7 +197,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Divides an arc among fit members. The part of a zone that is cut off goes to a third zone at once, and is not returned.
     fn split(
         &mut self,
-        turn: &mut Turn<'_, P, M>,
+        invocation: &mut Invocation<'_, P, M>,
         ring: &RingView<'_, P>,
         id: &Id<P>,
         arc: &Handover,
@@ -197,21 +209,21 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             may_detour && ring.members.separates(gossip.me, peer) && gossip.paths().is_zone_cut_off(peer)
         };
         let passed_over = Vec::from_iter(unfit.iter().copied().filter(|peer| !is_cut_off(self, *peer)));
-        let mut parts = arc.split(ring, self.me, turn.fanout, unlinked, &passed_over, turn.chance);
+        let mut parts = arc.split(ring, self.me, invocation.fanout, unlinked, &passed_over, invocation.chance);
         if arc.repeats == 0 && !parts.is_empty() {
-            self.probe_silent(turn, ring, id, arc);
+            self.probe_silent(invocation, ring, id, arc);
         }
         parts.retain(|(peer, part)| {
-            let helper = is_cut_off(self, *peer).then(|| self.helper(turn, ring, *peer, unfit)).flatten();
+            let helper = is_cut_off(self, *peer).then(|| self.helper(invocation, ring, *peer, unfit)).flatten();
             if let Some(helper) = helper {
                 self.give(
-                    turn,
+                    invocation,
                     ring,
                     id,
                     (helper, Handover { repeats: DETOUR_REPEATS, ..part.clone() }),
                     Possession::Unlikely,
                 );
-                self.probe(turn, *peer);
+                self.probe(invocation, *peer);
             }
             helper.is_none()
         });
@@ -221,7 +233,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Serves an arc in which no member is fit: through a third member, and each of them directly.
     fn serve_unfit(
         &mut self,
-        turn: &mut Turn<'_, P, M>,
+        invocation: &mut Invocation<'_, P, M>,
         ring: &RingView<'_, P>,
         id: &Id<P>,
         mut arc: Handover,
@@ -233,17 +245,18 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let has_helper_failed = failed.is_some_and(|peer| !arc.contains(ring.members.position_of(peer)));
         let needs_helper = arc.repeats < DETOUR_REPEATS || has_helper_failed;
         if needs_helper
-            && !members.iter().all(|member| self.is_slow(turn, *member))
-            && let Some(helper) = self.helper(turn, ring, first, unfit)
+            && !members.iter().all(|member| self.is_slow(invocation, *member))
+            && let Some(helper) = self.helper(invocation, ring, first, unfit)
         {
             arc.repeats = arc.repeats.max(DETOUR_REPEATS);
-            self.give(turn, ring, id, (helper, arc.clone()), Possession::Possible);
+            self.give(invocation, ring, id, (helper, arc.clone()), Possession::Possible);
         }
         arc.repeats = arc.repeats.max(1);
         for member in members.into_iter().filter(|member| Some(*member) != failed) {
             if self.may_try(ring, id, member) {
                 let position = ring.members.position_of(member);
-                let sent = self.give(turn, ring, id, (member, arc.part(position, position)), Possession::Possible);
+                let sent =
+                    self.give(invocation, ring, id, (member, arc.part(position, position)), Possession::Possible);
                 if let Some(sent) = sent {
                     sent.excused = None;
                 }
@@ -264,7 +277,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Draws a member that may reach a peer which this node does not: one that has, or else one of a third zone if the peer is far.
-    fn helper(&self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>, peer: P, unfit: &[P]) -> Option<P> {
+    fn helper(&self, invocation: &mut Invocation<'_, P, M>, ring: &RingView<'_, P>, peer: P, unfit: &[P]) -> Option<P> {
         /// How many members without a link are drawn at most. A guess: enough for one of a third zone.
         const DRAWN: usize = 12;
         let members = ring.members;
@@ -278,70 +291,77 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
         };
         let mut draw = |fits: &dyn Fn(P) -> bool| {
-            let linked = ring.linked.and_then(|linked| linked.draw(0..linked.len(), turn.chance, fits));
-            linked
-                .or_else(|| choose(turn.view, self.me, DRAWN, None, turn.chance).into_iter().find(|other| fits(*other)))
+            let linked = ring.linked.and_then(|linked| linked.draw(0..linked.len(), invocation.chance, fits));
+            linked.or_else(|| {
+                choose(invocation.view, self.me, DRAWN, None, invocation.chance).into_iter().find(|other| fits(*other))
+            })
         };
         let known = paths.via(peer).filter(|via| is_fit(*via));
         known.or_else(|| draw(&|other| is_fit(other) && is_well_placed(other))).or_else(|| draw(&is_fit))
     }
 
     /// Offers a rumor to one of the silent members in an arc, because only an answer shows that such a member is back.
-    fn probe_silent(&mut self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>, id: &Id<P>, arc: &Handover) {
+    fn probe_silent(
+        &mut self,
+        invocation: &mut Invocation<'_, P, M>,
+        ring: &RingView<'_, P>,
+        id: &Id<P>,
+        arc: &Handover,
+    ) {
         let is_served = |peer: &&P| arc.contains(ring.members.position_of(**peer)) && ring.members.contains(**peer);
         let silent = Ring::from_iter(ring.silent.iter().filter(is_served).copied());
-        if let Some(peer) = silent.draw(0..silent.len(), turn.chance, |_| true) {
-            self.offer(turn, peer, &[id.clone()].into(), 0);
+        if let Some(peer) = silent.draw(0..silent.len(), invocation.chance, |_| true) {
+            self.offer(invocation, peer, &[id.clone()].into(), 0);
         }
     }
 
     /// Hands a part to a member, and begins to wait for the receipt.
     fn give(
         &mut self,
-        turn: &mut Turn<'_, P, M>,
+        invocation: &mut Invocation<'_, P, M>,
         ring: &RingView<'_, P>,
         id: &Id<P>,
         (to, arc): ArcPart<P>,
         possession: Possession,
     ) -> Option<&mut SentRequest<P>> {
         let sent = if possession == Possession::Possible && self.store.get(id)?.size.wire > self.config.eager_bytes {
-            self.offer_one(turn, to, id)
+            self.offer_one(invocation, to, id)
         } else {
-            self.push(turn, to, id)
+            self.push(invocation, to, id)
         };
         sent?.arc = Some(arc);
-        self.watch_last(turn, ring);
+        self.watch_last(invocation, ring);
         self.traffic_mut().sent.last_mut().map(|(_, sent)| sent)
     }
 
-    fn offer_one(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>) -> Option<&mut SentRequest<P>> {
+    fn offer_one(&mut self, invocation: &mut Invocation<'_, P, M>, to: P, id: &Id<P>) -> Option<&mut SentRequest<P>> {
         self.store.get(id)?;
-        self.send(turn, to, RequestKind::Offer { ids: [id.clone()].into(), replacements: 0 })
+        self.send(invocation, to, RequestKind::Offer { ids: [id.clone()].into(), replacements: 0 })
     }
 
     /// Goes on with the arc of a request that has brought no receipt.
-    pub(crate) fn follow_up(&mut self, turn: &mut Turn<'_, P, M>, sent: SentRequest<P>, why: NoReceipt) {
+    pub(crate) fn follow_up(&mut self, invocation: &mut Invocation<'_, P, M>, sent: SentRequest<P>, why: NoReceipt) {
         let has_room = self.traffic_mut().sent.len() < self.config.requests_in_all();
-        match (self.ring(turn), sent.what.id(), &sent.arc) {
+        match (self.ring(invocation), sent.what.id(), &sent.arc) {
             (Some(ring), Some(id), Some(arc)) if !sent.awaits_receipt() && has_room => {
-                if let Some(offer) = self.offer_one(turn, sent.to, id) {
+                if let Some(offer) = self.offer_one(invocation, sent.to, id) {
                     offer.arc = Some(arc.clone());
-                    self.watch_last(turn, &ring);
+                    self.watch_last(invocation, &ring);
                 }
             }
-            _ => self.serve_again(turn, sent, why),
+            _ => self.serve_again(invocation, sent, why),
         }
     }
 
     /// Serves an arc again whose peer has given no receipt.
     pub(crate) fn serve_again(
         &mut self,
-        turn: &Turn<'_, P, M>,
+        invocation: &Invocation<'_, P, M>,
         SentRequest { to, what, arc, .. }: SentRequest<P>,
         why: NoReceipt,
     ) {
         let (Some(id), Some(mut arc)) = (what.id(), arc) else { return };
-        let Some(ring) = self.ring_of(turn, &arc) else { return };
+        let Some(ring) = self.ring_of(invocation, &arc) else { return };
         let Some(size) = self.store.get(id).map(|held| held.size) else { return };
         arc.repeats = arc.repeats.saturating_add(1);
         if why == NoReceipt::Declined {

@@ -21,7 +21,10 @@ use crate::{
     link::RECEIPT_TIME,
     path::Patience,
     peer_id::PeerId,
-    rumor::{Context, Output, Token, View, gossip::Gossip, message::Content, repair::arriving::LONG_PUSH, turn::Turn},
+    rumor::{
+        Context, Output, Token, View, gossip::Gossip, invocation::Invocation, message::Content,
+        repair::arriving::LONG_PUSH,
+    },
 };
 
 /// How long a byte may take whose progress nothing shows. A guess: a megabyte each second.
@@ -44,15 +47,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         token: Token,
         out: &mut Vec<Output<P, M>>,
     ) {
-        let turn = &mut context.turn(out);
-        if let Some(sent) = self.finish_request(token, turn.now, turn.out) {
-            self.note_answer(turn, &sent);
+        let invocation = &mut context.invocation(out);
+        if let Some(sent) = self.finish_request(token, invocation.now, invocation.out) {
+            self.note_answer(invocation, &sent);
         }
-        self.send_waiting(turn);
+        self.send_waiting(invocation);
     }
 
     /// Begins to wait for the answer to the last request.
-    pub(crate) fn watch_last(&mut self, turn: &mut Turn<'_, P, M>, ring: &RingView<'_, P>) {
+    pub(crate) fn watch_last(&mut self, invocation: &mut Invocation<'_, P, M>, ring: &RingView<'_, P>) {
         let Some((number, mut sent)) = self.traffic_mut().sent.pop() else { return };
         let patience = self.paths().patience(Some(sent.to));
         sent.has_dependents =
@@ -61,7 +64,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if ring.linked.is_some() && sent.awaits_receipt() && !sent.has_dependents {
             excused += RECEIPT_TIME;
         }
-        if ring.linked.is_none_or(|linked| !linked.contains(sent.to)) || turn.view.stalled_for(sent.to).is_none() {
+        if ring.linked.is_none_or(|linked| !linked.contains(sent.to)) || invocation.view.stalled_for(sent.to).is_none()
+        {
             excused += time_for(sent.what.id().and_then(|id| self.store.get(id)).map_or(0, |held| held.size.wire));
         }
         let backoff = match (&sent.what, &sent.arc, ring.linked) {
@@ -71,30 +75,30 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             _ => Duration::ZERO,
         };
         sent.excused = sent.excused.map(|_| excused);
-        sent.waits_from = Some(turn.now + excused + backoff);
+        sent.waits_from = Some(invocation.now + excused + backoff);
         let is_hedged = sent.has_dependents || !sent.awaits_receipt() || ring.linked.is_none();
-        let due = turn.now + excused + backoff + if is_hedged { patience.hedge() } else { patience.stall() };
+        let due = invocation.now + excused + backoff + if is_hedged { patience.hedge() } else { patience.stall() };
         let traffic = self.traffic_mut();
         traffic.sent.push((number, sent));
-        traffic.wake_in(turn.now, due, turn.out);
+        traffic.wake_in(invocation.now, due, invocation.out);
     }
 
     /// Tells the path how long an answer has taken. On links, it also shows that the earlier requests to other peers are slow.
-    pub(crate) fn note_answer(&mut self, turn: &Turn<'_, P, M>, answered: &SentRequest<P>) {
+    pub(crate) fn note_answer(&mut self, invocation: &Invocation<'_, P, M>, answered: &SentRequest<P>) {
         // a late result says more of its handler than of the way
         if answered.is_notice
             || matches!(answered.what, RequestKind::Push { first: true, .. }) && !answered.is_watched()
         {
             return;
         }
-        let took = turn.now.saturating_sub(answered.at);
+        let took = invocation.now.saturating_sub(answered.at);
         match (answered.excused, answered.what.id()) {
             // the size of a pull's answer is any
             (None, _) | (_, None) => {}
-            (_, Some(id)) if answered.bytes >= LONG_PUSH => self.note_hop(turn.now, id, took),
-            (Some(excused), _) => self.paths().note_round_trip(turn.now, answered.to, answered.at, excused),
+            (_, Some(id)) if answered.bytes >= LONG_PUSH => self.note_hop(invocation.now, id, took),
+            (Some(excused), _) => self.paths().note_round_trip(invocation.now, answered.to, answered.at, excused),
         }
-        let Some(ring) = self.ring(turn).filter(|ring| ring.linked.is_some()) else { return };
+        let Some(ring) = self.ring(invocation).filter(|ring| ring.linked.is_some()) else { return };
         // the way into another zone may simply be longer
         let leads = if ring.members.has_zones() {
             [2 * self.lateness(), self.long_crossing_time()]
@@ -107,22 +111,22 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             if sent.to != answered.to && sent.at <= answered.at && sent.bytes <= comparable {
                 let is_apart = ring.members.separates(sent.to, me) && ring.members.separates(sent.to, answered.to);
                 let lead = leads[usize::from(sent.bytes >= LONG_PUSH)] * is_apart.into();
-                sent.slow_at = sent.slow_at.min(turn.now + 2 * took + lead);
+                sent.slow_at = sent.slow_at.min(invocation.now + 2 * took + lead);
             }
         }
     }
 
     /// Returns whether a peer owes a late receipt although its link makes progress.
-    pub(crate) fn is_slow(&self, turn: &Turn<'_, P, M>, peer: P) -> bool {
+    pub(crate) fn is_slow(&self, invocation: &Invocation<'_, P, M>, peer: P) -> bool {
         let is_late = self.traffic.as_deref().is_some_and(|traffic| traffic.sent_to(peer).any(|sent| sent.is_late));
         let moves = |stalled| stalled < self.paths().patience(Some(peer)).stall() / 2;
-        is_late && turn.view.stalled_for(peer).is_some_and(moves)
+        is_late && invocation.view.stalled_for(peer).is_some_and(moves)
     }
 
     /// Goes on with the requests that are late, and sets the timer for the next one.
-    pub(crate) fn check_receipts(&mut self, turn: &mut Turn<'_, P, M>) {
-        let Some(ring) = self.ring(turn) else { return };
-        let now = turn.now;
+    pub(crate) fn check_receipts(&mut self, invocation: &mut Invocation<'_, P, M>) {
+        let Some(ring) = self.ring(invocation) else { return };
+        let now = invocation.now;
         let paths = self.paths().into_owned();
         let Some(traffic) = self.traffic.as_deref_mut() else { return };
         let mut late_peers = traffic.late_peers();
@@ -140,7 +144,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             let Some(from) = sent.waits_from else { continue };
             let patience = paths.patience(Some(sent.to));
             let link = match ring.linked {
-                Some(_) => turn.view.stalled_for(sent.to).map_or(LinkProgress::NotLinked, LinkProgress::StalledFor),
+                Some(_) => {
+                    invocation.view.stalled_for(sent.to).map_or(LinkProgress::NotLinked, LinkProgress::StalledFor)
+                }
                 None => LinkProgress::NetworkWithoutLinks,
             };
             // the other peers have answered while the node waited for the push before an offer
@@ -175,20 +181,22 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             }
         }
         if let Some(next) = next {
-            traffic.wake_in(now, next, turn.out);
+            traffic.wake_in(now, next, invocation.out);
         }
         for push in &long_pushes {
-            self.note_long_push(turn, push);
+            self.note_long_push(invocation, push);
         }
         for (token, sent, over) in late_requests {
             match sent.what {
-                RequestKind::Pull(_) => self.failed(turn, token, sent),
+                RequestKind::Pull(_) => self.failed(invocation, token, sent),
                 // an offer would overtake the push, and leave the arc to a peer that does not have the rumor yet
-                _ if over == Wait::Slow && sent.bytes >= LONG_PUSH => self.serve_again(turn, sent, NoReceipt::Lost),
-                _ if ring.linked.is_some() && late_peers.contains(&sent.to) => {
-                    self.serve_again(turn, sent, NoReceipt::Lost)
+                _ if over == Wait::Slow && sent.bytes >= LONG_PUSH => {
+                    self.serve_again(invocation, sent, NoReceipt::Lost)
                 }
-                _ => self.follow_up(turn, sent, NoReceipt::Lost),
+                _ if ring.linked.is_some() && late_peers.contains(&sent.to) => {
+                    self.serve_again(invocation, sent, NoReceipt::Lost)
+                }
+                _ => self.follow_up(invocation, sent, NoReceipt::Lost),
             }
         }
     }

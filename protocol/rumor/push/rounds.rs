@@ -5,8 +5,8 @@ use crate::{
     peer_id::PeerId,
     rumor::{
         gossip::Gossip,
+        invocation::Invocation,
         message::{Content, Id, Size},
-        turn::Turn,
     },
     time::micros,
 };
@@ -26,20 +26,20 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Pushes all young rumors to the same peers, if a round is due.
-    pub(crate) fn spread_young(&mut self, turn: &mut Turn<'_, P, M>) {
+    pub(crate) fn spread_young(&mut self, invocation: &mut Invocation<'_, P, M>) {
         let Some(traffic) = self.traffic.as_deref_mut().filter(|traffic| !traffic.young.is_empty()) else { return };
-        let now = micros(turn.now);
-        let fanout = turn.fanout.max(1);
+        let now = micros(invocation.now);
+        let fanout = invocation.fanout.max(1);
         if now >= traffic.next_round {
             traffic.next_round = now + micros(self.config.round.unwrap_or(self.config.tick));
             // comparisons make up for a round that finds no room
             let has_room = traffic.sent.len() + traffic.young.len() * fanout <= self.config.requests;
             let mut young = std::mem::take(&mut traffic.young);
-            for peer in choose(turn.view, self.me, fanout, None, turn.chance) {
-                let is_notice = !turn.view.is_reference(peer);
-                if has_room && !turn.view.is_silent(peer) {
+            for peer in choose(invocation.view, self.me, fanout, None, invocation.chance) {
+                let is_notice = !invocation.view.is_reference(peer);
+                if has_room && !invocation.view.is_silent(peer) {
                     for (id, _) in &young {
-                        if let Some(sent) = self.push(turn, peer, id) {
+                        if let Some(sent) = self.push(invocation, peer, id) {
                             sent.is_notice = is_notice;
                         }
                     }
@@ -53,7 +53,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         let traffic = self.traffic_mut();
         if !traffic.young.is_empty() {
-            traffic.wake_at(now, traffic.next_round, turn.out);
+            traffic.wake_at(now, traffic.next_round, invocation.out);
         }
     }
 

@@ -12,9 +12,9 @@ use crate::{
     rumor::{
         Output, Token,
         gossip::Gossip,
+        invocation::Invocation,
         message::{Content, Id, Request, Rumor, Size},
         store::{HeldRumor, RumorSource},
-        turn::Turn,
     },
     time::{Micros, micros},
 };
@@ -34,7 +34,7 @@ pub(crate) const AROUND: usize = 2;
 impl<P: PeerId, M: Content> Gossip<P, M> {
     /// Starts as many of the waiting requests as the bounds allow. Pulls come first, because other nodes wait for what
     /// they bring.
-    pub(crate) fn send_waiting(&mut self, turn: &mut Turn<'_, P, M>) {
+    pub(crate) fn send_waiting(&mut self, invocation: &mut Invocation<'_, P, M>) {
         loop {
             let limit = self.config.requests.max(1);
             let room = self.has_room(Size::default());
@@ -55,74 +55,74 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                     _ => None,
                 };
                 let has_arc = ids.iter().any(|id| traffic.wants.has_arc(id));
-                self.pull(turn, to, ids, has_arc);
+                self.pull(invocation, to, ids, has_arc);
                 // Without links, requests get lost, so the first rumor is also pulled from another peer.
-                if self.ring(turn).is_some_and(|ring| ring.linked.is_none())
+                if self.ring(invocation).is_some_and(|ring| ring.linked.is_none())
                     && let Some((peer, id)) = second_offerer
                 {
-                    self.send(turn, peer, RequestKind::Pull([id].into()));
+                    self.send(invocation, peer, RequestKind::Pull([id].into()));
                 }
                 continue;
             }
             if let Some(waiting) = traffic.next_waiting() {
-                self.spread(turn, waiting);
+                self.spread(invocation, waiting);
                 // rumors are held beyond the bounds only while they wait
                 self.trim_store();
-            } else if !room || !self.ask_origin(turn) {
+            } else if !room || !self.ask_origin(invocation) {
                 break;
             }
         }
-        self.spread_calm(turn);
-        self.spread_young(turn);
+        self.spread_calm(invocation);
+        self.spread_young(invocation);
         if self.traffic.as_deref().is_some_and(Traffic::is_empty) {
             self.traffic = None;
         }
     }
 
     /// Sends a pull, and watches it if a late answer would delay the spreading. `has_arc` says that an arc waits for one of the rumors.
-    fn pull(&mut self, turn: &mut Turn<'_, P, M>, to: P, ids: Vec<Id<P>>, has_arc: bool) {
-        self.send(turn, to, RequestKind::Pull(ids.into()));
-        let Some(ring) = self.ring(turn) else { return };
+    fn pull(&mut self, invocation: &mut Invocation<'_, P, M>, to: P, ids: Vec<Id<P>>, has_arc: bool) {
+        self.send(invocation, to, RequestKind::Pull(ids.into()));
+        let Some(ring) = self.ring(invocation) else { return };
         // A member of this node's zone is often asked on a guess, and must not delay the pull from the peer that has the rumor.
         let is_in_own_zone = ring.members.has_zones() && !ring.members.separates(self.me, to);
         let can_be_lost = ring.linked.is_none();
         if is_in_own_zone || (has_arc && can_be_lost) {
-            self.watch_last(turn, &ring);
+            self.watch_last(invocation, &ring);
         }
     }
 
     /// Spreads the waiting calm rumors of others, unless calm rumors were spread recently.
-    fn spread_calm(&mut self, turn: &mut Turn<'_, P, M>) {
-        let now = micros(turn.now);
+    fn spread_calm(&mut self, invocation: &mut Invocation<'_, P, M>) {
+        let now = micros(invocation.now);
         while let Some(traffic) = self.traffic.as_deref_mut()
             && !traffic.calm.is_empty()
             && !traffic.is_at_limit(self.config.requests.max(1))
         {
             if now < self.calm_due {
-                traffic.wake_at(now, self.calm_due, turn.out);
+                traffic.wake_at(now, self.calm_due, invocation.out);
                 return;
             }
             let first = self.last_request + 1;
-            self.spread_all_calm(turn);
+            self.spread_all_calm(invocation);
             self.trim_store();
             let requests = first..=self.last_request;
             if let Some(traffic) = self.traffic.as_deref_mut()
                 && !requests.is_empty()
             {
-                traffic.calm_turn = Some((requests, turn.now));
-                self.calm_due = micros(turn.now + self.config.calm_interval * pause::LONGEST);
+                traffic.calm_turn = Some((requests, invocation.now));
+                self.calm_due = micros(invocation.now + self.config.calm_interval * pause::LONGEST);
             }
         }
     }
 
     /// Spreads the waiting calm rumors of others together. A single one is spread like any other rumor; several are
     /// offered, so that each of a few peers gets one request for all of them.
-    fn spread_all_calm(&mut self, turn: &mut Turn<'_, P, M>) {
+    fn spread_all_calm(&mut self, invocation: &mut Invocation<'_, P, M>) {
         let Some(traffic) = self.traffic.as_deref_mut() else { return };
         if traffic.calm.len() == 1
             && let Some(waiting) = traffic.next_calm()
         {
-            return self.spread(turn, waiting);
+            return self.spread(invocation, waiting);
         }
         let mut ids = Vec::new();
         while ids.len() < self.config.batch.max(1)
@@ -136,9 +136,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         if !ids.is_empty() {
             let ids = ids.into();
-            for peer in self.calm_peers(turn, None) {
+            for peer in self.calm_peers(invocation, None) {
                 // comparison replaces an offer that fails
-                self.offer(turn, peer, &ids, 0);
+                self.offer(invocation, peer, &ids, 0);
             }
         }
     }
@@ -153,11 +153,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Returns the peers to which this node relays calm rumors. A random one stays for some turns, because each new one costs two links:
     /// one for the offer, and one for the pull.
-    fn calm_peers(&self, turn: &mut Turn<'_, P, M>, from: Option<P>) -> Vec<P> {
-        let count = self.calm_count(turn.fanout);
-        let now = micros(turn.now);
-        let mut peers = choose_around(turn.view, self.me, neighbours_among(count), count, from, turn.chance);
-        if let Some(ring) = turn.view.ring().filter(|ring| ring.linked.is_some() && ring.members.len() > count + 1) {
+    fn calm_peers(&self, invocation: &mut Invocation<'_, P, M>, from: Option<P>) -> Vec<P> {
+        let count = self.calm_count(invocation.fanout);
+        let now = micros(invocation.now);
+        let mut peers =
+            choose_around(invocation.view, self.me, neighbours_among(count), count, from, invocation.chance);
+        if let Some(ring) =
+            invocation.view.ring().filter(|ring| ring.linked.is_some() && ring.members.len() > count + 1)
+        {
             // a point on the ring keeps its member while others come and go
             let period = now.get() / micros(self.config.calm_interval * CALM_TURNS).get().max(1);
             let point = mix(self.me.bits().wrapping_add_signed(period));
@@ -177,14 +180,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Handles the timer for the rumors and receipts that are awaited, which has expired or was lost.
-    pub(crate) fn look_at_traffic(&mut self, turn: &mut Turn<'_, P, M>) {
+    pub(crate) fn look_at_traffic(&mut self, invocation: &mut Invocation<'_, P, M>) {
         if let Some(due) = self.traffic.as_deref_mut().and_then(|traffic| traffic.timer.take()) {
-            let late = micros(turn.now) - due;
-            self.note_timer(turn.now, late);
-            self.traffic_mut().excuse(turn.now, late.to_duration());
+            let late = micros(invocation.now) - due;
+            self.note_timer(invocation.now, late);
+            self.traffic_mut().excuse(invocation.now, late.to_duration());
         }
-        self.check_receipts(turn);
-        self.offer_far(turn);
+        self.check_receipts(invocation);
+        self.offer_far(invocation);
     }
 
     pub(crate) fn note_timer(&self, now: Duration, late: Micros) {
@@ -193,11 +196,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
     }
 
-    pub(crate) fn spread(&mut self, turn: &mut Turn<'_, P, M>, QueuedRumor { id, size, from, arc }: QueuedRumor<P>) {
+    pub(crate) fn spread(
+        &mut self,
+        invocation: &mut Invocation<'_, P, M>,
+        QueuedRumor { id, size, from, arc }: QueuedRumor<P>,
+    ) {
         let Some(held) = self.store.get_mut(&id) else {
             // It became too old while it waited.
             if arc.is_none() && id.origin() == Some(self.me) {
-                self.traffic_mut().settle(&id, turn.out);
+                self.traffic_mut().settle(&id, invocation.out);
             }
             return;
         };
@@ -205,27 +212,27 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let own = held.source == RumorSource::Own;
         let calm = held.urgency.is_calm();
         if let Some(arc) = arc {
-            return self.serve(turn, &id, arc, from);
+            return self.serve(invocation, &id, arc, from);
         }
-        let is_in_rounds = !calm && self.join_rounds(&id, size, turn.fanout);
+        let is_in_rounds = !calm && self.join_rounds(&id, size, invocation.fanout);
         if own {
-            self.push_to_first_peers(turn, &id, calm);
+            self.push_to_first_peers(invocation, &id, calm);
         } else if !is_in_rounds {
-            self.relay(turn, id, size, calm, from);
+            self.relay(invocation, id, size, calm, from);
         }
     }
 
     /// Pushes an own rumor to its first peers, which are all random.
-    fn push_to_first_peers(&mut self, turn: &mut Turn<'_, P, M>, id: &Id<P>, calm: bool) {
-        let pushes = match self.ring(turn) {
-            Some(ring) if !calm => self.start_arcs(turn, &ring, id),
+    fn push_to_first_peers(&mut self, invocation: &mut Invocation<'_, P, M>, id: &Id<P>, calm: bool) {
+        let pushes = match self.ring(invocation) {
+            Some(ring) if !calm => self.start_arcs(invocation, &ring, id),
             _ => {
-                let count = if calm { self.calm_count(turn.fanout) } else { turn.fanout.max(1) };
-                let drawn = choose(turn.view, self.me, count, None, turn.chance);
-                let peers = self.pass_over_silent(turn, id, drawn, RumorSource::Own);
+                let count = if calm { self.calm_count(invocation.fanout) } else { invocation.fanout.max(1) };
+                let drawn = choose(invocation.view, self.me, count, None, invocation.chance);
+                let peers = self.pass_over_silent(invocation, id, drawn, RumorSource::Own);
                 let mut pushes = 0;
                 for peer in peers {
-                    if self.push_first(turn, peer, id).is_some() {
+                    if self.push_first(invocation, peer, id).is_some() {
                         pushes += 1;
                     }
                 }
@@ -236,34 +243,34 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             // One more than there are pushes, settled below, so that a rumor without peers settles, too.
             self.traffic_mut().own.insert((*token, *sequence), pushes + 1);
         }
-        self.traffic_mut().settle(id, turn.out);
+        self.traffic_mut().settle(id, invocation.out);
     }
 
     /// Passes a rumor on to the neighbours and some random peers. Most of these have it, so a large one is only offered.
-    fn relay(&mut self, turn: &mut Turn<'_, P, M>, id: Id<P>, size: Size, calm: bool, from: Option<P>) {
+    fn relay(&mut self, invocation: &mut Invocation<'_, P, M>, id: Id<P>, size: Size, calm: bool, from: Option<P>) {
         let is_small = size.wire <= self.config.eager_bytes;
         let count = match self.config.hop_limit {
             // the limit bounds the cost, and the fan-out decides how many members the rumor reaches within it
-            Some(_) => turn.fanout.max(1),
+            Some(_) => invocation.fanout.max(1),
             None => AROUND + if is_small { self.config.pushes } else { self.config.offers },
         };
         let (ids, from) = if is_small || calm { (Arc::from([id]), from) } else { self.gather_batch(id, from) };
         let peers = if calm {
-            self.calm_peers(turn, from)
+            self.calm_peers(invocation, from)
         } else {
-            choose_around(turn.view, self.me, neighbours_among(count), count, from, turn.chance)
+            choose_around(invocation.view, self.me, neighbours_among(count), count, from, invocation.chance)
         };
         if is_small {
-            for peer in self.pass_over_silent(turn, &ids[0], peers, RumorSource::Relay) {
-                self.push(turn, peer, &ids[0]);
+            for peer in self.pass_over_silent(invocation, &ids[0], peers, RumorSource::Relay) {
+                self.push(invocation, peer, &ids[0]);
             }
         } else if calm {
             for peer in peers {
-                self.offer(turn, peer, &ids, REPLACEMENTS);
+                self.offer(invocation, peer, &ids, REPLACEMENTS);
             }
         } else {
             for peer in peers {
-                self.offer_in_time(turn, peer, &ids);
+                self.offer_in_time(invocation, peer, &ids);
             }
         }
     }
@@ -272,18 +279,18 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     /// the silent ones if it finds nobody else.
     fn pass_over_silent(
         &mut self,
-        turn: &mut Turn<'_, P, M>,
+        invocation: &mut Invocation<'_, P, M>,
         id: &Id<P>,
         drawn: Vec<P>,
         source: RumorSource,
     ) -> Vec<P> {
-        let (silent, mut peers): (Vec<P>, Vec<P>) = drawn.iter().partition(|peer| turn.view.is_silent(**peer));
+        let (silent, mut peers): (Vec<P>, Vec<P>) = drawn.iter().partition(|peer| invocation.view.is_silent(**peer));
         if silent.is_empty() {
             return drawn;
         }
         if source == RumorSource::Own {
-            let further = choose(turn.view, self.me, 4 * drawn.len(), None, turn.chance).into_iter();
-            let further = further.filter(|peer| !drawn.contains(peer) && !turn.view.is_silent(*peer));
+            let further = choose(invocation.view, self.me, 4 * drawn.len(), None, invocation.chance).into_iter();
+            let further = further.filter(|peer| !drawn.contains(peer) && !invocation.view.is_silent(*peer));
             peers.extend(further.take(silent.len()));
             if peers.is_empty() {
                 return drawn;
@@ -291,7 +298,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         }
         let ids = Arc::from([id.clone()]);
         for peer in silent {
-            self.offer(turn, peer, &ids, 0);
+            self.offer(invocation, peer, &ids, 0);
         }
         peers
     }
@@ -317,51 +324,67 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Pushes a rumor, unless it is not held or a reference node has had it. Returns the request.
-    pub(crate) fn push(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>) -> Option<&mut SentRequest<P>> {
+    pub(crate) fn push(
+        &mut self,
+        invocation: &mut Invocation<'_, P, M>,
+        to: P,
+        id: &Id<P>,
+    ) -> Option<&mut SentRequest<P>> {
         let first = false;
-        self.send_push(turn, to, id, first)
+        self.send_push(invocation, to, id, first)
     }
 
     /// Like [`push`](Self::push), for an own rumor and one of its first peers.
-    pub(crate) fn push_first(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>) -> Option<&mut SentRequest<P>> {
+    pub(crate) fn push_first(
+        &mut self,
+        invocation: &mut Invocation<'_, P, M>,
+        to: P,
+        id: &Id<P>,
+    ) -> Option<&mut SentRequest<P>> {
         let first = true;
-        self.send_push(turn, to, id, first)
+        self.send_push(invocation, to, id, first)
     }
 
-    fn send_push(&mut self, turn: &mut Turn<'_, P, M>, to: P, id: &Id<P>, first: bool) -> Option<&mut SentRequest<P>> {
+    fn send_push(
+        &mut self,
+        invocation: &mut Invocation<'_, P, M>,
+        to: P,
+        id: &Id<P>,
+        first: bool,
+    ) -> Option<&mut SentRequest<P>> {
         let held = self.store.get_mut(id)?;
-        if turn.view.is_reference(to) {
+        if invocation.view.is_reference(to) {
             if held.pushed_to.contains(&to) {
                 return None;
             }
             held.pushed_to.push(to);
         }
-        let request = Request::Push(outgoing_rumor(id, held, micros(turn.now)));
-        self.request(turn, to, request, RequestKind::Push { id: Box::new(id.clone()), first })
+        let request = Request::Push(outgoing_rumor(id, held, micros(invocation.now)));
+        self.request(invocation, to, request, RequestKind::Push { id: Box::new(id.clone()), first })
     }
 
     /// Offers rumors, or pushes them to a reference node.
-    pub(crate) fn offer(&mut self, turn: &mut Turn<'_, P, M>, to: P, ids: &Arc<[Id<P>]>, replacements: u8) {
-        if turn.view.is_reference(to) {
+    pub(crate) fn offer(&mut self, invocation: &mut Invocation<'_, P, M>, to: P, ids: &Arc<[Id<P>]>, replacements: u8) {
+        if invocation.view.is_reference(to) {
             for id in ids.iter() {
-                self.push(turn, to, id);
+                self.push(invocation, to, id);
             }
-        } else if !turn.view.is_silent(to) || !self.traffic_mut().is_offering_to(to) {
-            self.send(turn, to, RequestKind::Offer { ids: ids.clone(), replacements });
+        } else if !invocation.view.is_silent(to) || !self.traffic_mut().is_offering_to(to) {
+            self.send(invocation, to, RequestKind::Offer { ids: ids.clone(), replacements });
         }
     }
 
     /// Sends a peer an empty offer, unless an offer is under way to it.
-    pub(crate) fn probe(&mut self, turn: &mut Turn<'_, P, M>, to: P) {
+    pub(crate) fn probe(&mut self, invocation: &mut Invocation<'_, P, M>, to: P) {
         if !self.traffic_mut().is_offering_to(to) {
-            self.send(turn, to, RequestKind::Offer { ids: [].into(), replacements: 0 });
+            self.send(invocation, to, RequestKind::Offer { ids: [].into(), replacements: 0 });
         }
     }
 
     /// Sends an offer or a pull, and returns it.
     pub(crate) fn send(
         &mut self,
-        turn: &mut Turn<'_, P, M>,
+        invocation: &mut Invocation<'_, P, M>,
         to: P,
         what: RequestKind<P>,
     ) -> Option<&mut SentRequest<P>> {
@@ -370,23 +393,23 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             RequestKind::Pull(ids) | RequestKind::Verify(ids) => Request::Pull(ids.clone()),
             RequestKind::Push { .. } => return None,
         };
-        self.request(turn, to, request, what)
+        self.request(invocation, to, request, what)
     }
 
     fn request(
         &mut self,
-        turn: &mut Turn<'_, P, M>,
+        invocation: &mut Invocation<'_, P, M>,
         to: P,
         request: Request<P, M>,
         what: RequestKind<P>,
     ) -> Option<&mut SentRequest<P>> {
         self.last_request += 1;
         let number = self.last_request;
-        let at = turn.now;
+        let at = invocation.now;
         let bytes = if let Request::Push(rumor) = &request { rumor.size.wire } else { 0 };
-        turn.out.push(Output::Send { token: Token { number }, to, request });
+        invocation.out.push(Output::Send { token: Token { number }, to, request });
         // A request that has to open a link first may take that much longer.
-        let lacks_link = turn.view.ring().and_then(|ring| ring.linked).is_some_and(|linked| !linked.contains(to));
+        let lacks_link = invocation.view.ring().and_then(|ring| ring.linked).is_some_and(|linked| !linked.contains(to));
         let excused = if lacks_link { self.paths().patience(Some(to)).opening() } else { Duration::ZERO };
         let sent = &mut self.traffic_mut().sent;
         sent.push((number, SentRequest { excused: Some(excused), ..SentRequest::new(to, what, at, bytes) }));

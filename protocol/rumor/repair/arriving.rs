@@ -6,10 +6,10 @@ use crate::{
     peer_id::PeerId,
     rumor::{
         gossip::Gossip,
+        invocation::Invocation,
         message::{Content, Id, Size},
         push::{arcs::Handover, traffic::SentRequest},
         store::Served,
-        turn::Turn,
     },
     time::{Micros, micros},
 };
@@ -49,22 +49,28 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Returns how much longer a rumor takes into other zones than a short one, if it is long and there are zones.
-    pub(crate) fn crossing_time(&self, turn: &Turn<'_, P, M>, id: &Id<P>) -> Option<Duration> {
-        let is_long = self.ring(turn)?.members.has_zones() && self.store.get(id)?.size.wire >= LONG_PUSH;
+    pub(crate) fn crossing_time(&self, invocation: &Invocation<'_, P, M>, id: &Id<P>) -> Option<Duration> {
+        let is_long = self.ring(invocation)?.members.has_zones() && self.store.get(id)?.size.wire >= LONG_PUSH;
         is_long.then(|| self.long_crossing_time())
     }
 
     /// Notes that this node has taken an arc. `own` is that arc if it includes this node.
-    pub(crate) fn note_served(&mut self, turn: &Turn<'_, P, M>, id: &Id<P>, own: Option<&Handover>, is_first: bool) {
-        let now = turn.now;
+    pub(crate) fn note_served(
+        &mut self,
+        invocation: &Invocation<'_, P, M>,
+        id: &Id<P>,
+        own: Option<&Handover>,
+        is_first: bool,
+    ) {
+        let now = invocation.now;
         self.schedule.note_arc(now);
-        let crossing = self.crossing_time(turn, id);
+        let crossing = self.crossing_time(invocation, id);
         let Some((held, arc)) = self.store.get_mut(id).zip(own) else { return };
         let slow_until = crossing.map_or(Micros::MIN, |time| micros(now + time));
         held.served = Some(Served { arc_start: arc.first, arc_end: arc.last, is_first, slow_until });
         if held.size.wire >= LONG_PUSH {
             // the age leaves out the time in transit
-            let took = Duration::from_micros(turn.view.clock(now).get().saturating_sub(held.stamp.get()));
+            let took = Duration::from_micros(invocation.view.clock(now).get().saturating_sub(held.stamp.get()));
             self.note_hop(now, id, took);
         }
     }
@@ -79,23 +85,24 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Notes that a long push is still under way. A probe shows whether its peer answers, unless another request has.
-    pub(crate) fn note_long_push(&mut self, turn: &mut Turn<'_, P, M>, push: &SentRequest<P>) {
+    pub(crate) fn note_long_push(&mut self, invocation: &mut Invocation<'_, P, M>, push: &SentRequest<P>) {
         if let Some(id) = push.what.id() {
-            self.note_hop(turn.now, id, turn.now.saturating_sub(push.at));
+            self.note_hop(invocation.now, id, invocation.now.saturating_sub(push.at));
         }
         if !self.paths().has_answered(push.to, push.at) {
-            self.probe(turn, push.to);
+            self.probe(invocation, push.to);
         }
     }
 
     /// Returns whether a long push is under way that brings a rumor to this peer, or to the relay of its arc.
-    pub(crate) fn is_on_its_way(&self, turn: &Turn<'_, P, M>, id: &Id<P>, size: Size, peer: P) -> bool {
+    pub(crate) fn is_on_its_way(&self, invocation: &Invocation<'_, P, M>, id: &Id<P>, size: Size, peer: P) -> bool {
         let brings = |sent: &SentRequest<P>| {
-            let serves =
-                |arc: &Handover| self.ring_of(turn, arc).is_some_and(|ring| arc.serves(ring.members.position_of(peer)));
+            let serves = |arc: &Handover| {
+                self.ring_of(invocation, arc).is_some_and(|ring| arc.serves(ring.members.position_of(peer)))
+            };
             let is_relayed = !sent.is_late && sent.arc.as_ref().is_some_and(serves);
             let moves = |stalled| stalled < self.paths().patience(Some(sent.to)).long_timeout() / 2;
-            (sent.to == peer || is_relayed) && turn.view.stalled_for(sent.to).is_some_and(moves)
+            (sent.to == peer || is_relayed) && invocation.view.stalled_for(sent.to).is_some_and(moves)
         };
         let mut sent = self.traffic.iter().flat_map(|traffic| &traffic.sent);
         size.wire >= LONG_PUSH && sent.any(|(_, sent)| sent.bytes > 0 && sent.what.id() == Some(id) && brings(sent))

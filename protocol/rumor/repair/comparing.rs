@@ -11,12 +11,12 @@ use crate::{
     rumor::{
         Output, Timer, Token,
         gossip::Gossip,
+        invocation::Invocation,
         message::{Answer, Content, Id, Page, Request, Stretch},
         push::{
             choice::{choose, following},
             traffic::RequestKind,
         },
-        turn::Turn,
     },
     time::{Micros, micros},
 };
@@ -36,35 +36,36 @@ const STREAM_TICKS: u32 = 8;
 const DRAWN_PEERS: usize = 4;
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
-    pub(crate) fn tick(&mut self, turn: &mut Turn<'_, P, M>) {
-        let members = turn.view.len();
-        self.note_timer(turn.now, self.schedule.overdue(micros(turn.now)));
+    pub(crate) fn tick(&mut self, invocation: &mut Invocation<'_, P, M>) {
+        let members = invocation.view.len();
+        self.note_timer(invocation.now, self.schedule.overdue(micros(invocation.now)));
         let stretch = self.schedule.stretch(members, &self.config);
         let ticks = self.schedule.ticks(members, &self.config).saturating_mul(stretch);
-        let interval = (self.tick_length() * ticks).max(self.schedule.relief(micros(turn.now), members, &self.config));
-        let after = interval.mul_f64(turn.chance.random_range(0.9..1.1));
-        self.set_tick(turn, after);
-        self.expire(turn.now);
-        let retained = turn.view.clock(turn.now).saturating_sub(self.config.retained_age);
+        let interval =
+            (self.tick_length() * ticks).max(self.schedule.relief(micros(invocation.now), members, &self.config));
+        let after = interval.mul_f64(invocation.chance.random_range(0.9..1.1));
+        self.set_tick(invocation, after);
+        self.expire(invocation.now);
+        let retained = invocation.view.clock(invocation.now).saturating_sub(self.config.retained_age);
         self.ledger.drop_past(self.config.past_streams, retained);
         if let Some(queue) = self.verification_queue() {
-            queue.tick(micros(turn.now));
+            queue.tick(micros(invocation.now));
         }
         if !self.stay.may_fetch() && !self.hands_out_rumors() {
             return self.schedule.rest();
         }
-        if stretch > 1 || self.would_only_find_traffic(turn.now) {
+        if stretch > 1 || self.would_only_find_traffic(invocation.now) {
             return;
         }
         // Usually one peer is drawn. A reference node cannot compare: it is sent what it may have missed, and another
         // peer is drawn.
         let mut missed = false;
-        for peer in choose(turn.view, self.me, DRAWN_PEERS, None, turn.chance) {
-            if turn.view.is_reference(peer) {
-                missed |= self.push_missed(turn, peer);
+        for peer in choose(invocation.view, self.me, DRAWN_PEERS, None, invocation.chance) {
+            if invocation.view.is_reference(peer) {
+                missed |= self.push_missed(invocation, peer);
             } else {
                 let occasion = if self.stay.may_fetch() { Occasion::Routine } else { Occasion::HandingOut };
-                return self.compare_with(turn, peer, occasion);
+                return self.compare_with(invocation, peer, occasion);
             }
         }
         // there is no peer to compare with
@@ -87,14 +88,14 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Notes that a peer holds other rumors. That is no sign of loss outside the group, where a node holds only a few.
-    fn note_difference(&mut self, turn: &mut Turn<'_, P, M>) {
+    fn note_difference(&mut self, invocation: &mut Invocation<'_, P, M>) {
         self.has_differed = true;
         if self.occasion == Occasion::Entry {
-            self.quicken_comparisons(turn);
+            self.quicken_comparisons(invocation);
         }
         self.schedule.note_difference();
         if self.is_in_group() && !self.schedule.is_fruitless() {
-            self.tick_within(turn, 0.9..1.0);
+            self.tick_within(invocation, 0.9..1.0);
         } else {
             self.schedule.same();
         }
@@ -107,70 +108,72 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             && (self.has_arcs_under_way(now) || self.has_rounds())
     }
 
-    pub(crate) fn compare_with(&mut self, turn: &mut Turn<'_, P, M>, peer: P, occasion: Occasion) {
+    pub(crate) fn compare_with(&mut self, invocation: &mut Invocation<'_, P, M>, peer: P, occasion: Occasion) {
         self.occasion = occasion;
-        self.schedule.compared = micros(turn.now);
+        self.schedule.compared = micros(invocation.now);
         self.last_request += 1;
         self.comparison = self.last_request as u32;
         let after = self.compare_after.as_deref().cloned();
-        self.request_page(peer, after, turn.out);
+        self.request_page(peer, after, invocation.out);
     }
 
     /// Compares with a member at once, because this node has entered the group and may lack what it is owed. If the two agree, the group
     /// is new or has been quiet, and further comparisons are rare.
-    pub(crate) fn enter(&mut self, turn: &mut Turn<'_, P, M>, through: Option<P>) {
+    pub(crate) fn enter(&mut self, invocation: &mut Invocation<'_, P, M>, through: Option<P>) {
         if !self.is_in_group() {
             return;
         }
         if self.store.len() > 0 || !self.ledger.is_empty() || self.config.replay {
-            self.quicken_comparisons(turn);
+            self.quicken_comparisons(invocation);
         } else {
-            self.rest(turn);
+            self.rest(invocation);
         }
-        let mut peers = through.into_iter().chain(following(turn.view, self.me, DRAWN_PEERS, None));
-        if let Some(peer) = peers.find(|peer| *peer != self.me && !turn.view.is_reference(*peer)) {
-            self.compare_with(turn, peer, Occasion::Entry);
+        let mut peers = through.into_iter().chain(following(invocation.view, self.me, DRAWN_PEERS, None));
+        if let Some(peer) = peers.find(|peer| *peer != self.me && !invocation.view.is_reference(*peer)) {
+            self.compare_with(invocation, peer, Occasion::Entry);
         }
     }
 
     /// Handles the statement of a peer that it holds something else.
-    pub(crate) fn differs(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
-        let since = micros(turn.now).saturating_sub(self.schedule.compared);
-        let usable =
-            peer != self.me && !turn.view.is_reference(peer) && self.is_in_group() && !self.schedule.is_fruitless();
-        if usable && since >= micros(self.tick_length()) && !self.would_only_find_traffic(turn.now) {
-            self.tick_within(turn, 0.9..1.0);
-            self.compare_with(turn, peer, Occasion::Routine);
+    pub(crate) fn differs(&mut self, invocation: &mut Invocation<'_, P, M>, peer: P) {
+        let since = micros(invocation.now).saturating_sub(self.schedule.compared);
+        let usable = peer != self.me
+            && !invocation.view.is_reference(peer)
+            && self.is_in_group()
+            && !self.schedule.is_fruitless();
+        if usable && since >= micros(self.tick_length()) && !self.would_only_find_traffic(invocation.now) {
+            self.tick_within(invocation, 0.9..1.0);
+            self.compare_with(invocation, peer, Occasion::Routine);
         }
     }
 
     /// Notes that something is new, so that the node compares once per tick again.
-    pub(crate) fn quicken_comparisons(&mut self, turn: &mut Turn<'_, P, M>) {
+    pub(crate) fn quicken_comparisons(&mut self, invocation: &mut Invocation<'_, P, M>) {
         self.schedule.quicken();
         // any time within a tick, because all nodes that receive the same rumor are woken at about the same time
-        self.tick_within(turn, 0.0..1.0);
+        self.tick_within(invocation, 0.0..1.0);
     }
 
     /// Notes that the group has had no rumor, so that there is nothing to compare.
-    fn rest(&mut self, turn: &mut Turn<'_, P, M>) {
+    fn rest(&mut self, invocation: &mut Invocation<'_, P, M>) {
         self.schedule.rest();
-        let longest = self.tick_length() * self.schedule.ticks(turn.view.len(), &self.config);
-        let after = longest.mul_f64(turn.chance.random_range(0.5..1.0));
-        self.set_tick(turn, after);
+        let longest = self.tick_length() * self.schedule.ticks(invocation.view.len(), &self.config);
+        let after = longest.mul_f64(invocation.chance.random_range(0.5..1.0));
+        self.set_tick(invocation, after);
     }
 
-    pub(crate) fn set_tick(&mut self, turn: &mut Turn<'_, P, M>, after: Duration) {
-        self.schedule.set(micros(turn.now + after));
-        turn.out.push(Output::Timer { after, timer: Timer::Tick });
+    pub(crate) fn set_tick(&mut self, invocation: &mut Invocation<'_, P, M>, after: Duration) {
+        self.schedule.set(micros(invocation.now + after));
+        invocation.out.push(Output::Timer { after, timer: Timer::Tick });
     }
 
     /// Makes the next comparison begin after a random part of a tick, unless it begins within a tick anyway.
-    fn tick_within(&mut self, turn: &mut Turn<'_, P, M>, part: Range<f64>) {
-        let now = micros(turn.now);
+    fn tick_within(&mut self, invocation: &mut Invocation<'_, P, M>, part: Range<f64>) {
+        let now = micros(invocation.now);
         let tick = self.tick_length();
         if self.schedule.is_late(now + micros(tick.mul_f64(1.1))) {
-            let after = tick.mul_f64(turn.chance.random_range(part));
-            self.set_tick(turn, after);
+            let after = tick.mul_f64(invocation.chance.random_range(part));
+            self.set_tick(invocation, after);
         }
     }
 
@@ -184,31 +187,36 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         });
     }
 
-    pub(crate) fn compared(&mut self, turn: &mut Turn<'_, P, M>, from: P, answer: Answer<P, M>) {
+    pub(crate) fn compared(&mut self, invocation: &mut Invocation<'_, P, M>, from: P, answer: Answer<P, M>) {
         self.comparison = 0;
         match answer {
             Answer::Differs(page) => {
-                self.note_difference(turn);
-                if let Some(next) = self.compare(turn, from, page) {
+                self.note_difference(invocation);
+                if let Some(next) = self.compare(invocation, from, page) {
                     self.last_request += 1;
                     self.comparison = self.last_request as u32;
-                    self.request_page(from, Some(next), turn.out);
+                    self.request_page(from, Some(next), invocation.out);
                 }
             }
             Answer::Same => {
                 let sent = self.schedule.compared.to_duration();
                 let paths = self.paths();
                 // the peer was drawn from all, and may have had no link
-                let has_links = turn.has_links();
-                paths.note_round_trip(turn.now, from, sent, paths.patience(Some(from)).opening() * has_links.into());
+                let has_links = invocation.has_links();
+                paths.note_round_trip(
+                    invocation.now,
+                    from,
+                    sent,
+                    paths.patience(Some(from)).opening() * has_links.into(),
+                );
                 self.note_agreement();
             }
-            _ => self.comparison_failed(turn),
+            _ => self.comparison_failed(invocation),
         }
     }
 
     /// Members do not tell a removed node what they hold, so it offers its youngest rumors unasked. Their receiver seeks the older ones.
-    pub(crate) fn comparison_failed(&mut self, turn: &mut Turn<'_, P, M>) {
+    pub(crate) fn comparison_failed(&mut self, invocation: &mut Invocation<'_, P, M>) {
         self.comparison = 0;
         self.schedule.failed();
         if self.is_in_group() {
@@ -218,36 +226,36 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if !self.schedule.is_worth_an_offer() {
             return;
         }
-        let peers = choose(turn.view, self.me, DRAWN_PEERS, None, turn.chance);
-        if let Some(peer) = peers.into_iter().find(|peer| !turn.view.is_reference(*peer)) {
-            self.offer_own(turn, peer);
+        let peers = choose(invocation.view, self.me, DRAWN_PEERS, None, invocation.chance);
+        if let Some(peer) = peers.into_iter().find(|peer| !invocation.view.is_reference(*peer)) {
+            self.offer_own(invocation, peer);
         }
     }
 
     /// A member does the same for a peer that takes it for removed, because that peer never compares with it.
-    pub(crate) fn comparison_refused(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
-        self.comparison_failed(turn);
+    pub(crate) fn comparison_refused(&mut self, invocation: &mut Invocation<'_, P, M>, peer: P) {
+        self.comparison_failed(invocation);
         if self.is_in_group() {
-            self.offer_own(turn, peer);
+            self.offer_own(invocation, peer);
         }
     }
 
-    fn offer_own(&mut self, turn: &mut Turn<'_, P, M>, peer: P) {
+    fn offer_own(&mut self, invocation: &mut Invocation<'_, P, M>, peer: P) {
         let own = self.store.youngest().filter(|id| id.origin() == Some(self.me));
         let mut ids = Vec::from_iter(own.take(self.config.batch.max(1)).cloned());
         ids.sort();
         if !ids.is_empty() {
-            self.send(turn, peer, RequestKind::Offer { ids: ids.into(), replacements: 0 });
+            self.send(invocation, peer, RequestKind::Offer { ids: ids.into(), replacements: 0 });
         }
     }
 
     /// Handles the answer to a comparison that a later one has replaced, as all are if a round trip takes longer than a tick. The next
     /// comparison goes on after its page.
-    pub(crate) fn compared_late(&mut self, turn: &mut Turn<'_, P, M>, from: P, answer: Answer<P, M>) {
+    pub(crate) fn compared_late(&mut self, invocation: &mut Invocation<'_, P, M>, from: P, answer: Answer<P, M>) {
         match answer {
             Answer::Differs(page) => {
-                self.note_difference(turn);
-                self.compare(turn, from, page);
+                self.note_difference(invocation);
+                self.compare(invocation, from, page);
             }
             Answer::Same => {
                 self.note_agreement();
@@ -257,15 +265,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Handles a page of what a peer holds: pulls what this node lacks, and offers what the peer lacks. Returns where the next page begins.
-    fn compare(&mut self, turn: &mut Turn<'_, P, M>, from: P, page: Page<P>) -> Option<Id<P>> {
-        self.compare_messages(turn, &page);
+    fn compare(&mut self, invocation: &mut Invocation<'_, P, M>, from: P, page: Page<P>) -> Option<Id<P>> {
+        self.compare_messages(invocation, &page);
         let Page { after, held, next, heads, .. } = page;
         let may_fetch = self.occasion != Occasion::HandingOut;
-        if may_fetch && self.take_heads(turn.view, &heads) {
-            self.quicken_comparisons(turn);
+        if may_fetch && self.take_heads(invocation.view, &heads) {
+            self.quicken_comparisons(invocation);
         }
         let mut lacking = Vec::new();
-        let since = self.arriving_since(turn.now);
+        let since = self.arriving_since(invocation.now);
         let mut room = self.config.wanted;
         {
             let mut theirs = held.iter().peekable();
@@ -285,10 +293,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         {
             self.schedule.quicken();
         }
-        let sources = self.sources(turn, from);
+        let sources = self.sources(invocation, from);
         for stretch in held.into_iter().filter(|_| may_fetch) {
             match stretch {
-                Stretch::Opaque(text) => self.note_holders(turn, &Id::Opaque(text), &sources, Discovery::Compared),
+                Stretch::Opaque(text) => {
+                    self.note_holders(invocation, &Id::Opaque(text), &sources, Discovery::Compared)
+                }
                 Stretch::Numbered { origin, token, first, last } => {
                     for sequence in first..=last {
                         // A stretch of any length takes a few bytes, so handling it is bounded separately.
@@ -297,7 +307,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
                         }
                         room -= 1;
                         self.note_holders(
-                            turn,
+                            invocation,
                             &Id::Numbered { origin, token, sequence },
                             &sources,
                             Discovery::Compared,
@@ -309,12 +319,12 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         // Offer one batch per page: the next tick finds the rest.
         lacking.truncate(self.config.batch.max(1));
         // An offer would begin the stay of a sender outside.
-        let is_listed = || match turn.view.ring() {
+        let is_listed = || match invocation.view.ring() {
             Some(ring) => ring.members.contains(from),
-            None => (0..turn.view.len()).any(|place| turn.view.peer(place) == from),
+            None => (0..invocation.view.len()).any(|place| invocation.view.peer(place) == from),
         };
         if !lacking.is_empty() && is_listed() && self.schedule.is_worth_an_offer() {
-            self.send(turn, from, RequestKind::Offer { ids: lacking.into(), replacements: 0 });
+            self.send(invocation, from, RequestKind::Offer { ids: lacking.into(), replacements: 0 });
         }
         // A page that does not advance would make the comparison endless.
         let next = next.filter(|next| after.is_none_or(|after| *next > after));
@@ -324,15 +334,15 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Pushes the youngest rumors to a reference node, which ignores those that it remembers. Returns whether there are
     /// such young rumors.
-    pub(crate) fn push_missed(&mut self, turn: &mut Turn<'_, P, M>, peer: P) -> bool {
-        let oldest: Micros = micros(turn.now) - micros(self.tick_length() * REFERENCE_TICKS);
+    pub(crate) fn push_missed(&mut self, invocation: &mut Invocation<'_, P, M>, peer: P) -> bool {
+        let oldest: Micros = micros(invocation.now) - micros(self.tick_length() * REFERENCE_TICKS);
         let ids: Vec<_> = self.store.youngest().take(REFERENCE_YOUNGEST).cloned().collect();
         let mut young = false;
         for id in ids {
             let Some(held) = self.store.get(&id).filter(|held| held.born >= oldest) else { continue };
             young = true;
             if !held.waiting {
-                self.push(turn, peer, &id);
+                self.push(invocation, peer, &id);
             }
         }
         young

@@ -1,4 +1,4 @@
-//! [`Turn`]: what one call of the machine has at hand.
+//! [`Invocation`]: what one call of the machine has at hand.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use crate::{Chance, clock::HybridTime, life::MOST, peer_id::mix};
 
 /// What one call of the machine knows of the world, and the outputs that it collects. The [`Context`] of the call
 /// without its type parameter, so that the machine is compiled once for all kinds of views.
-pub(crate) struct Turn<'a, P, M> {
+pub(crate) struct Invocation<'a, P, M> {
     pub(super) now: Duration,
     pub(super) view: &'a dyn View<P>,
     pub(super) fanout: usize,
@@ -15,7 +15,7 @@ pub(crate) struct Turn<'a, P, M> {
     pub(super) out: &'a mut Vec<Output<P, M>>,
 }
 
-impl<P, M> Turn<'_, P, M> {
+impl<P, M> Invocation<'_, P, M> {
     /// Returns whether this node reaches its peers over links, which lose nothing and take time to open.
     pub(super) fn has_links(&self) -> bool {
         self.view.ring().is_some_and(|ring| ring.linked.is_some())
@@ -28,10 +28,10 @@ impl<P, M> Turn<'_, P, M> {
 }
 
 impl<V: ?Sized> Context<'_, V> {
-    pub(super) fn turn<'t, P, M>(&'t mut self, out: &'t mut Vec<Output<P, M>>) -> Turn<'t, P, M>
+    pub(super) fn invocation<'t, P, M>(&'t mut self, out: &'t mut Vec<Output<P, M>>) -> Invocation<'t, P, M>
     where
         V: View<P>,
     {
-        Turn { now: self.now, view: &self.view, fanout: self.fanout, chance: self.chance, out }
+        Invocation { now: self.now, view: &self.view, fanout: self.fanout, chance: self.chance, out }
     }
 }
