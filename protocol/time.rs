@@ -10,7 +10,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 /// Signed microseconds: a time since the node started, or the difference between two times. A time before the start is negative, such
-/// as the birth of a rumor that is older than the node.
+/// as the start of a rumor that is older than the node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Micros(i64);
 

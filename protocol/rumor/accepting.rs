@@ -110,8 +110,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         self.arrived(id, invocation.out);
         if self.lacks(id) {
             if self.is_worth_holding(rumor) {
-                let born = micros(invocation.now) - micros(rumor.age);
-                self.hold(id, HeldRumor::new(rumor.clone(), born, RumorSource::Regained));
+                let started = micros(invocation.now) - micros(rumor.age);
+                self.hold(id, HeldRumor::new(rumor.clone(), started, RumorSource::Regained));
             } else {
                 self.ledger.note_release(id);
             }
@@ -219,8 +219,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
             Some(sender) if invocation.view.is_reference(sender) => vec![sender],
             _ => Vec::new(),
         };
-        let born = micros(invocation.now) - micros(age);
-        self.hold(&id, HeldRumor { waiting: spreads, pushed_to, ..HeldRumor::new(rumor, born, RumorSource::Relay) });
+        let started = micros(invocation.now) - micros(age);
+        self.hold(&id, HeldRumor { waiting: spreads, pushed_to, ..HeldRumor::new(rumor, started, RumorSource::Relay) });
         if spreads {
             self.begin_epidemic(invocation, QueuedRumor { id: id.clone(), size, from, arc: None }, urgency.is_calm());
         }

@@ -16,7 +16,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     fn unconfirmed(&self, now: Duration) -> impl Iterator<Item = (&Id<P>, &HeldRumor<P, M>)> {
         let oldest = micros(now) - micros(self.config.retained_age);
         let is_owed = move |held: &HeldRumor<P, M>| {
-            self.config.hop_limit.is_none() && !held.message.is_news() && held.born >= oldest
+            self.config.hop_limit.is_none() && !held.message.is_news() && held.started >= oldest
         };
         self.store.own(self.me).filter(move |(_, held)| held.custody != Custody::Confirmed && is_owed(held))
     }
@@ -71,9 +71,9 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     pub fn hold_again(&mut self, now: Duration, rumor: Rumor<P, M>) {
         if rumor.age <= self.config.retained_age {
             let id = rumor.id.clone();
-            let born = micros(now) - micros(rumor.age);
+            let started = micros(now) - micros(rumor.age);
             self.ledger.note_stamp(rumor.stamp);
-            self.hold(&id, HeldRumor::new(Rumor { hop: 0, ..rumor }, born, RumorSource::Own));
+            self.hold(&id, HeldRumor::new(Rumor { hop: 0, ..rumor }, started, RumorSource::Own));
         }
     }
 }

@@ -18,7 +18,7 @@ use super::{
         wants::Discovery,
     },
     stay::Stay,
-    store::{BirthLimits, HeldRumor, RumorSource, Store},
+    store::{HeldRumor, RumorSource, StartLimits, Store},
     streams::{Ledger, Order, StreamId},
     verification_queue::VerificationQueue,
 };
@@ -132,13 +132,13 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Returns the [`hash`](Self::hash) without dropping the rumors that have become too old.
     pub fn hash_at(&self, now: Duration) -> u64 {
-        self.store.hash_without(self.earliest_births(now)).wrapping_add(self.ledger.digest())
+        self.store.hash_without(self.earliest_starts(now)).wrapping_add(self.ledger.digest())
     }
 
-    /// Returns the earliest births of the rumors that are still held, and of the calm ones among them.
-    fn earliest_births(&self, now: Duration) -> BirthLimits {
+    /// Returns the earliest start times of the rumors that are still held, and of the calm ones among them.
+    fn earliest_starts(&self, now: Duration) -> StartLimits {
         let earliest = |age| micros(now) - micros(age);
-        BirthLimits { all: earliest(self.config.retained_age), calm: earliest(self.config.age_limit(Urgency::Calm)) }
+        StartLimits { all: earliest(self.config.retained_age), calm: earliest(self.config.age_limit(Urgency::Calm)) }
     }
 
     /// Notes that a peer has stated that it holds the same as this node. While nothing is new, that counts as a
@@ -410,7 +410,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
 
     /// Drops what is too old to be useful to any peer.
     pub(super) fn expire(&mut self, now: Duration) {
-        self.store.expire(self.earliest_births(now), |id| self.ledger.note_release(id));
+        self.store.expire(self.earliest_starts(now), |id| self.ledger.note_release(id));
         self.ledger.trim_streamless(micros(now), &self.config);
     }
 

@@ -13,7 +13,7 @@
 //! removals, and restarts from a data directory. A node that was away until it was listed again hears of the [`Interruption`] from its
 //! roster, and at the latest with the first rumors that it pulls. Only an earlier return after the same removal changes a stamp.
 //!
-//! A process that is still starting has yet to hear of those edits. If its stay is older than it, the stay is *unsettled* until then: the
+//! A process that is still starting has yet to hear of those edits. If its stay is older than it, the stay is *provisional* until then: the
 //! node takes no rumor or head, gives up none, and follows no interruption.
 
 use crate::{
@@ -33,7 +33,7 @@ pub(super) struct Stay {
     /// See [`Birth::of_process`].
     process: HybridTime,
     is_omitted_by_others: bool,
-    is_unsettled: bool,
+    is_provisional: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl Stay {
             certain: HybridTime::ZERO,
             process: HybridTime::ZERO,
             is_omitted_by_others: false,
-            is_unsettled: false,
+            is_provisional: false,
         }
     }
 
@@ -94,7 +94,7 @@ impl Stay {
 
     /// Returns whether the node cannot tell yet which rumors it is owed.
     pub(super) fn awaits_stamp(&self) -> bool {
-        self.standing == Standing::Unborn || self.is_unsettled
+        self.standing == Standing::Unborn || self.is_provisional
     }
 
     pub(super) fn follow(&mut self, tenure: Tenure, birth: Option<Birth>, phase: Phase) {
@@ -113,13 +113,13 @@ impl Stay {
             (Tenure::Listed { edit: None, .. }, Some(birth)) => Standing::inside(birth.of_process),
         };
         let is_older = |since| birth.is_none_or(|birth| since < birth.of_process);
-        self.is_unsettled = phase == Phase::Starting && self.since().is_some_and(is_older);
+        self.is_provisional = phase == Phase::Starting && self.since().is_some_and(is_older);
     }
 
     /// Begins the next stay, if the present one is from before an interruption. Of two returns after one removal, the earlier one counts.
     pub(super) fn note_interruption(&mut self, Interruption { removed, returned }: Interruption) {
         let Standing::Inside { since, after } = self.standing else { return };
-        if self.is_unsettled {
+        if self.is_provisional {
             return;
         }
         let returned = returned.unwrap_or(self.process);

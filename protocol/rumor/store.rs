@@ -25,7 +25,7 @@ pub(crate) struct HeldRumor<P, M> {
     pub(crate) stamp: HybridTime,
     pub(crate) previous: Option<Position>,
     /// When it was started, by its age.
-    pub(crate) born: Micros,
+    pub(crate) started: Micros,
     pub(crate) urgency: Urgency,
     pub(crate) replay: bool,
     pub(crate) source: RumorSource,
@@ -53,9 +53,9 @@ pub(crate) struct Served {
     pub(crate) slow_until: Micros,
 }
 
-/// The earliest births of the rumors that a store retains.
+/// The earliest start times of the rumors that a store retains.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct BirthLimits {
+pub(crate) struct StartLimits {
     /// The limit for every rumor.
     pub(crate) all: Micros,
     /// A further limit for calm rumors.
@@ -90,7 +90,7 @@ pub(crate) enum Custody {
 pub(crate) struct Store<P, M> {
     /// The values are boxed, because a map of one rumor has room for eleven.
     held: BTreeMap<Id<P>, Box<HeldRumor<P, M>>>,
-    by_birth: BTreeSet<(Micros, Id<P>)>,
+    by_start: BTreeSet<(Micros, Id<P>)>,
     /// The memory that the messages take.
     bytes: usize,
     /// The number of calm rumors.
@@ -103,7 +103,7 @@ pub(crate) struct Store<P, M> {
 
 impl<P, M> Default for Store<P, M> {
     fn default() -> Self {
-        Store { held: BTreeMap::new(), by_birth: BTreeSet::new(), bytes: 0, calm: 0, hash: 0, unhashed: 0 }
+        Store { held: BTreeMap::new(), by_start: BTreeSet::new(), bytes: 0, calm: 0, hash: 0, unhashed: 0 }
     }
 }
 
@@ -144,13 +144,13 @@ impl<P: PeerId, M: Content> Store<P, M> {
         self.remove(&id);
         self.bytes += held.size.memory;
         self.calm += u32::from(held.urgency.is_calm());
-        if self.unhashed < MAX_UNHASHED && self.by_birth.last().is_none_or(|(born, _)| *born < held.born) {
+        if self.unhashed < MAX_UNHASHED && self.by_start.last().is_none_or(|(started, _)| *started < held.started) {
             self.unhashed += 1;
         } else {
             self.complete_hash();
             self.hash = self.hash.wrapping_add(held.hash(&id));
         }
-        self.by_birth.insert((held.born, id.clone()));
+        self.by_start.insert((held.started, id.clone()));
         self.held.insert(id, Box::new(held));
     }
 
@@ -163,7 +163,7 @@ impl<P: PeerId, M: Content> Store<P, M> {
         } else {
             self.hash = self.hash.wrapping_sub(held.hash(id));
         }
-        self.by_birth.remove(&(held.born, id.clone()));
+        self.by_start.remove(&(held.started, id.clone()));
         Some(*held)
     }
 
@@ -171,16 +171,16 @@ impl<P: PeerId, M: Content> Store<P, M> {
     /// start of `count` stays whatever its size. `note` gets the id of each that is dropped.
     pub(crate) fn trim_to(&mut self, count: RangeInclusive<usize>, bytes: usize, mut note: impl FnMut(&Id<P>)) {
         while self.held.len() > *count.start() && (self.held.len() > *count.end() || self.bytes > bytes) {
-            let oldest = self.by_birth.iter().map(|(_, id)| id).find(|id| !self.is_waiting(id)).cloned();
+            let oldest = self.by_start.iter().map(|(_, id)| id).find(|id| !self.is_waiting(id)).cloned();
             let Some(id) = oldest else { return };
             self.remove(&id);
             note(&id);
         }
     }
 
-    /// Drops the rumors that were born before their limit. `note` gets the id of each.
-    pub(crate) fn expire(&mut self, limits: BirthLimits, mut note: impl FnMut(&Id<P>)) {
-        for id in Vec::from_iter(self.born_before(limits).cloned()) {
+    /// Drops the rumors that were started before their limit. `note` gets the id of each.
+    pub(crate) fn expire(&mut self, limits: StartLimits, mut note: impl FnMut(&Id<P>)) {
+        for id in Vec::from_iter(self.started_before(limits).cloned()) {
             self.remove(&id);
             note(&id);
         }
@@ -188,17 +188,18 @@ impl<P: PeerId, M: Content> Store<P, M> {
     }
 
     /// Returns the hash that [`expire`](Self::expire) would leave.
-    pub(crate) fn hash_without(&self, limits: BirthLimits) -> u64 {
-        self.born_before(limits).filter_map(|id| self.hash_of(id)).fold(self.hash(), u64::wrapping_sub)
+    pub(crate) fn hash_without(&self, limits: StartLimits) -> u64 {
+        self.started_before(limits).filter_map(|id| self.hash_of(id)).fold(self.hash(), u64::wrapping_sub)
     }
 
-    fn born_before(&self, limits: BirthLimits) -> impl Iterator<Item = &Id<P>> {
-        let too_old = move |(born, id): &&(Micros, Id<P>)| {
-            *born < limits.all || self.held.get(id).is_some_and(|held| held.urgency.is_calm() && *born < limits.calm)
+    fn started_before(&self, limits: StartLimits) -> impl Iterator<Item = &Id<P>> {
+        let too_old = move |(started, id): &&(Micros, Id<P>)| {
+            *started < limits.all
+                || self.held.get(id).is_some_and(|held| held.urgency.is_calm() && *started < limits.calm)
         };
         // without calm rumors, the search ends at the first limit
         let last = if self.calm == 0 { limits.all } else { limits.all.max(limits.calm) };
-        self.by_birth.iter().take_while(move |(born, _)| *born < last).filter(too_old).map(|(_, id)| id)
+        self.by_start.iter().take_while(move |(started, _)| *started < last).filter(too_old).map(|(_, id)| id)
     }
 
     fn is_waiting(&self, id: &Id<P>) -> bool {
@@ -221,12 +222,12 @@ impl<P: PeerId, M: Content> Store<P, M> {
 
     /// Iterates over the ids, the youngest first.
     pub(crate) fn youngest(&self) -> impl Iterator<Item = &Id<P>> {
-        self.by_birth.iter().rev().map(|(_, id)| id)
+        self.by_start.iter().rev().map(|(_, id)| id)
     }
 
-    /// Returns whether a rumor spreads by arcs and was born or pushed after `since`. Its arcs may still bring it to the peers that lack it.
+    /// Returns whether a rumor spreads by arcs and was started or pushed after `since`. Its arcs may still bring it to the peers that lack it.
     pub(crate) fn is_arriving(&self, id: &Id<P>, since: Micros) -> bool {
-        self.get(id).is_some_and(|held| held.served.is_some_and(|served| held.born.max(served.slow_until) > since))
+        self.get(id).is_some_and(|held| held.served.is_some_and(|served| held.started.max(served.slow_until) > since))
     }
 
     /// Returns what is held after an id, in at most `limit` stretches, except what [is arriving](Self::is_arriving).
@@ -303,13 +304,13 @@ impl<P: PeerId, M: Content> HeldRumor<P, M> {
     }
 
     /// Holds a rumor that does not have to be spread.
-    pub(crate) fn new(rumor: Rumor<P, M>, born: Micros, source: RumorSource) -> Self {
+    pub(crate) fn new(rumor: Rumor<P, M>, started: Micros, source: RumorSource) -> Self {
         let Rumor { id: _, hop, stamp, previous, age: _, urgency, replay, size, message } = rumor;
         let hash = OnceLock::new();
         HeldRumor {
             message,
             hop,
-            born,
+            started,
             urgency,
             replay,
             stamp,
@@ -327,6 +328,6 @@ impl<P: PeerId, M: Content> HeldRumor<P, M> {
 
 impl<P, M> HeldRumor<P, M> {
     pub(crate) fn age(&self, now: Micros) -> Duration {
-        now.saturating_sub(self.born).to_duration()
+        now.saturating_sub(self.started).to_duration()
     }
 }

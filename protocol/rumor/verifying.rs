@@ -111,8 +111,8 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         if !self.order.replace(id, &real.message) && is_missed && verdict == Some(Verdict::Run) {
             self.order.push(Delivery::Run(id.clone(), real.message.clone()));
         }
-        let born = micros(invocation.now) - micros(real.age);
-        self.hold(id, HeldRumor { waiting, ..HeldRumor::new(real.clone(), born, RumorSource::Verified) });
+        let started = micros(invocation.now) - micros(real.age);
+        self.hold(id, HeldRumor { waiting, ..HeldRumor::new(real.clone(), started, RumorSource::Verified) });
         self.quicken_comparisons(invocation);
     }
 }

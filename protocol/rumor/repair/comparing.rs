@@ -25,7 +25,7 @@ use crate::{
 /// both nodes receive about the same rumors, it has not forgotten the last five of this node.
 const REFERENCE_YOUNGEST: usize = 5;
 
-/// The number of ticks after a rumor's birth during which it is sent to reference nodes in this way. Some node draws
+/// The number of ticks after a rumor's start during which it is sent to reference nodes in this way. Some node draws
 /// each of them about once per tick.
 const REFERENCE_TICKS: u32 = 10;
 
@@ -339,7 +339,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
         let ids: Vec<_> = self.store.youngest().take(REFERENCE_YOUNGEST).cloned().collect();
         let mut young = false;
         for id in ids {
-            let Some(held) = self.store.get(&id).filter(|held| held.born >= oldest) else { continue };
+            let Some(held) = self.store.get(&id).filter(|held| held.started >= oldest) else { continue };
             young = true;
             if !held.waiting {
                 self.push(invocation, peer, &id);

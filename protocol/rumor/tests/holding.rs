@@ -17,7 +17,7 @@ fn rumors_are_retained_by_count_bytes_and_age() {
     let huge = Rumor { size: (100 * LARGE).into(), ..rumor(numbered(7, 1, 6), 1) };
     driver.ask(&mut holder, 7, Request::Push(huge));
     assert_eq!((holder.load().retained, holder.load().retained_bytes), (1, 100 * LARGE));
-    // The age counts from the birth, not from the arrival.
+    // The age counts from the start, not from the arrival.
     let old = Rumor { age: Duration::from_secs(9), ..rumor(numbered(8, 1, 1), 1) };
     let (answer, _) = driver.ask(&mut holder, 8, Request::Push(old));
     assert_eq!(answer, Answer::Fresh);
