@@ -125,6 +125,7 @@ pub mod member_list;
 pub mod monitor;
 pub mod outliers;
 pub mod overlay;
+pub mod own_membership;
 pub mod packed;
 pub mod path;
 mod pause;
@@ -142,7 +143,6 @@ pub mod routing;
 pub mod rumor;
 pub mod shedding;
 pub mod singleton;
-pub mod tenure;
 
 pub mod spilling;
 pub mod stream;

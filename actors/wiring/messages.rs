@@ -254,7 +254,7 @@ pub(crate) struct Broadcast {
     pub started: Option<oneshot::Sender<()>>,
 }
 
-/// Makes gossip follow the tenure of this node in a group. Answered once a data directory has the stay, or its end.
+/// Makes gossip follow the membership of this node in a group. Answered once a data directory has the stay, or its end.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub(crate) struct Enter {

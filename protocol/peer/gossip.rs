@@ -39,8 +39,8 @@ use crate::{
     clock::HybridTime,
     identity::{Gid, Nid, NodeAddr},
     life::MOST,
+    own_membership::Interruption,
     rumor::{Answer, Content, GossipConfig, Handover, Id, MAX_OPAQUE_ID, Request, Rumor, Size, Urgency, hexadecimal},
-    tenure::Interruption,
     value::{ConversionError, Object, Value},
     wire::{self, Limits},
 };

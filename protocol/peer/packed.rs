@@ -57,7 +57,7 @@ mod tests {
     use std::{sync::Arc, time::Duration};
 
     use super::*;
-    use crate::tenure::Interruption;
+    use crate::own_membership::Interruption;
     use crate::{
         call::Rights,
         clock::HybridTime,

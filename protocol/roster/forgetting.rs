@@ -110,7 +110,7 @@ impl Rosters {
     fn vacate(&mut self, gid: &Gid, groups: &mut Groups) {
         self.hide(gid, groups);
         self.roster_mut(gid).is_vacated = true;
-        self.update_tenure(gid, groups);
+        self.update_own_membership(gid, groups);
     }
 
     /// Aims a `rem` at a member of which only the address is left, so that it stays out if a long partition heals.

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     group::Seat,
     identity::{Gid, Nid},
-    tenure::Tenure,
+    own_membership::OwnMembership,
     time::UnixMicros,
 };
 
@@ -57,8 +57,8 @@ pub(super) struct Roster {
     /// Whether this node has dropped its view for lack of members, and makes it again for the next one.
     pub is_vacated: bool,
     /// What the views of the group have said of this node.
-    pub tenure: Tenure,
-    /// Whether a shared put has ended that tenure, although no mark says so.
+    pub own_membership: OwnMembership,
+    /// Whether a shared put has ended that membership, although no mark says so.
     pub has_lost_seat: bool,
     /// The version of the machine at the last change.
     pub version: u64,
@@ -78,7 +78,7 @@ impl Roster {
             barred: BTreeSet::new(),
             retirements: BTreeMap::new(),
             is_vacated: false,
-            tenure: Tenure::NONE,
+            own_membership: OwnMembership::NONE,
             has_lost_seat: false,
             version: 0,
         }

@@ -19,9 +19,9 @@ use crate::{
     clock::HybridTime,
     group::{Group, Groups, Seat},
     identity::{Gid, Nid, NodeAddr},
+    own_membership::OwnMembership,
     peer::{Declared, known::Known},
     swim::SwimConfig,
-    tenure::Tenure,
     time::UnixMicros,
 };
 
@@ -62,7 +62,7 @@ pub struct Rosters {
     /// The time of its hybrid clock.
     pub(super) hybrid_time: HybridTime,
     /// It begins anew when this node is brought into `all`, after being alone or removed.
-    pub(super) tenure_in_all: Tenure,
+    pub(super) own_membership_in_all: OwnMembership,
     /// Whether a shared edit has removed this node from `all`.
     pub(super) is_removed_from_all: bool,
     /// The time of the last stamp that this node has made.
@@ -135,10 +135,10 @@ impl Rosters {
             roster.follows = false;
             let since = Duration::ZERO;
             let given = Some(Stamp::GIVEN.hybrid_time());
-            roster.tenure = if entry.members.contains(&me) {
-                Tenure::Listed { since, edit: given }
+            roster.own_membership = if entry.members.contains(&me) {
+                OwnMembership::Listed { since, edit: given }
             } else {
-                Tenure::Unlisted { since, own_put: given }
+                OwnMembership::Unlisted { since, own_put: given }
             };
         }
         Rosters {
@@ -160,7 +160,7 @@ impl Rosters {
             clock: UnixMicros::ZERO,
             now: Duration::ZERO,
             hybrid_time: HybridTime::ZERO,
-            tenure_in_all: Tenure::Listed { since: Duration::ZERO, edit: Some(HybridTime::ZERO) },
+            own_membership_in_all: OwnMembership::Listed { since: Duration::ZERO, edit: Some(HybridTime::ZERO) },
             is_removed_from_all: false,
             last_stamp_time: UnixMicros::ZERO,
             last_deleted: None,

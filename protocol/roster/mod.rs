@@ -41,6 +41,7 @@ mod layers;
 mod listings;
 mod machine;
 mod members;
+mod own_membership;
 mod parts;
 mod schedule;
 mod snapshot;
@@ -48,7 +49,6 @@ mod stamp;
 mod storing;
 mod strays;
 mod table;
-mod tenures;
 mod views;
 mod written;
 

@@ -180,7 +180,7 @@ impl Rosters {
             roster.settle(&self.me, &self.declarations);
             roster.shown = roster.base().map(|base| base.stamp);
         }
-        self.update_tenure(gid, groups);
+        self.update_own_membership(gid, groups);
         self.update_era(gid, groups);
     }
 

@@ -112,7 +112,7 @@ impl Rosters {
             }
             (true, false) => self.update_in_order(gid, touched, groups),
         }
-        self.update_tenure(gid, groups);
+        self.update_own_membership(gid, groups);
         self.update_era(gid, groups);
     }
 
@@ -159,7 +159,7 @@ impl Rosters {
         if groups.lists(gid, &self.me) {
             self.services.entered.insert(gid.clone());
         }
-        self.update_tenure(gid, groups);
+        self.update_own_membership(gid, groups);
         self.update_era(gid, groups);
         self.note_change(gid);
         Ok(())
@@ -204,7 +204,7 @@ impl Rosters {
             }
         }
         if *nid == self.me {
-            self.update_tenure(gid, groups);
+            self.update_own_membership(gid, groups);
         }
     }
 

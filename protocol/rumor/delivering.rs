@@ -13,8 +13,8 @@ use super::{
 use crate::{
     clock::{Birth, HybridTime},
     lifecycle::Phase,
+    own_membership::{Interruption, OwnMembership},
     peer_id::PeerId,
-    tenure::{Interruption, Tenure},
 };
 
 /// How many messages an origin can be ahead of its first peers. A guess: what a stream brings while one rumor spreads.
@@ -38,11 +38,11 @@ impl<P> Turnstile<P> for Receiver<'_, P> {
 }
 
 impl<P: PeerId, M: Content> Gossip<P, M> {
-    /// Begins or ends the node's stay as its tenure says. Returns whether it has done either. Call this before each input.
-    pub fn follow(&mut self, tenure: Tenure, birth: Option<Birth>, phase: Phase) -> bool {
+    /// Begins or ends the node's stay as its membership says. Returns whether it has done either. Call this before each input.
+    pub fn follow(&mut self, own_membership: OwnMembership, birth: Option<Birth>, phase: Phase) -> bool {
         let before = self.claim();
-        self.stay.follow(tenure, birth, phase);
-        let removed = if let Tenure::Removed { edit } = tenure { edit } else { None };
+        self.stay.follow(own_membership, birth, phase);
+        let removed = if let OwnMembership::Removed { edit } = own_membership { edit } else { None };
         self.change_stay(before, removed)
     }
 

@@ -73,7 +73,7 @@ impl<P: PeerId, M: Content> Gossip<P, M> {
     }
 
     /// Creates the gossip of a node that remembers this `ledger`. It continues the `stay` with this stamp, or else is outside until it
-    /// [follows](Self::follow) a tenure.
+    /// [follows](Self::follow) an [`OwnMembership`](crate::own_membership::OwnMembership).
     pub fn resume(me: P, config: Arc<GossipConfig>, ledger: Ledger<P>, stay: Option<HybridTime>) -> Self {
         let mut order = Order::default();
         if stay.is_some() {

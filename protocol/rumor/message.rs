@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::streams::{Head, Position, StreamId};
-use crate::{clock::HybridTime, peer_id::PeerId, tenure::Interruption};
+use crate::{clock::HybridTime, own_membership::Interruption, peer_id::PeerId};
 
 /// The identity of a rumor. It does not depend on the content: two equal messages are two rumors.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -84,7 +84,7 @@
 
 use std::time::Duration;
 
-use crate::{Chance, clock::HybridTime, tenure::Interruption};
+use crate::{Chance, clock::HybridTime, own_membership::Interruption};
 
 mod accepting;
 mod config;

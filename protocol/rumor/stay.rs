@@ -19,14 +19,14 @@
 use crate::{
     clock::{Birth, HybridTime},
     lifecycle::Phase,
-    tenure::{Interruption, Tenure},
+    own_membership::{Interruption, OwnMembership},
     time::{Micros, micros},
 };
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stay {
-    /// When the [`Tenure`] began that the standing belongs to, or [`Micros::MIN`] if there is none.
-    tenure: Micros,
+    /// When the [`OwnMembership`] began that the standing belongs to, or [`Micros::MIN`] if there is none.
+    membership_since: Micros,
     standing: Standing,
     /// See [`Birth::certain`].
     certain: HybridTime,
@@ -65,7 +65,7 @@ impl Stay {
             None => Standing::Removed,
         };
         Stay {
-            tenure: Micros::ZERO,
+            membership_since: Micros::ZERO,
             standing,
             certain: HybridTime::ZERO,
             process: HybridTime::ZERO,
@@ -97,20 +97,22 @@ impl Stay {
         self.standing == Standing::Unborn || self.is_provisional
     }
 
-    pub(super) fn follow(&mut self, tenure: Tenure, birth: Option<Birth>, phase: Phase) {
+    pub(super) fn follow(&mut self, own_membership: OwnMembership, birth: Option<Birth>, phase: Phase) {
         self.certain =
             birth.filter(|birth| birth.certain > birth.of_state).map_or(HybridTime::ZERO, |birth| birth.certain);
         self.process = birth.map_or(HybridTime::ZERO, |birth| birth.of_process);
-        self.is_omitted_by_others = matches!(tenure, Tenure::Unlisted { own_put: None, .. });
-        let began = tenure.since().map_or(Micros::MIN, micros);
-        let continues = std::mem::replace(&mut self.tenure, began) == began;
-        self.standing = match (tenure, birth) {
-            (Tenure::Removed { .. }, _) => Standing::Removed,
+        self.is_omitted_by_others = matches!(own_membership, OwnMembership::Unlisted { own_put: None, .. });
+        let began = own_membership.since().map_or(Micros::MIN, micros);
+        let continues = std::mem::replace(&mut self.membership_since, began) == began;
+        self.standing = match (own_membership, birth) {
+            (OwnMembership::Removed { .. }, _) => Standing::Removed,
             _ if continues && self.since().is_some() => self.standing,
             (_, None) => Standing::Unborn,
-            (Tenure::Unlisted { own_put, .. }, Some(birth)) => Standing::Unlisted { own_put, born: birth.of_state },
-            (Tenure::Listed { edit: Some(edit), .. }, Some(birth)) => Standing::inside(edit.max(birth.of_state)),
-            (Tenure::Listed { edit: None, .. }, Some(birth)) => Standing::inside(birth.of_process),
+            (OwnMembership::Unlisted { own_put, .. }, Some(birth)) => {
+                Standing::Unlisted { own_put, born: birth.of_state }
+            }
+            (OwnMembership::Listed { edit: Some(edit), .. }, Some(birth)) => Standing::inside(edit.max(birth.of_state)),
+            (OwnMembership::Listed { edit: None, .. }, Some(birth)) => Standing::inside(birth.of_process),
         };
         let is_older = |since| birth.is_none_or(|birth| since < birth.of_process);
         self.is_provisional = phase == Phase::Starting && self.since().is_some_and(is_older);

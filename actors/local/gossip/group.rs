@@ -16,11 +16,11 @@ use chinwag_protocol::{
     fanout::Fanout,
     group::{Entry, Group, GroupConfig, MAX_MEMBERS},
     identity::{Gid, Nid, NodeAddr},
+    own_membership::{Interruption, OwnMembership},
     peer::{Method, Shared},
     rumor::{
         self, Answer, BroadcastError, Context, Handover, Input, Manner, Output, Request, Ring, RingView, View, flow,
     },
-    tenure::{Interruption, Tenure},
 };
 use tokio::sync::oneshot;
 
@@ -211,7 +211,8 @@ impl GroupMachines {
     /// Begins or ends the stay of this node as the group's roster says. Returns whether it has done either.
     pub(super) fn follow_roster(&mut self, gid: &Gid, state: &NodeState) -> bool {
         let rosters = state.rosters.borrow();
-        let mut has_changed = self.machine.follow(rosters.tenure(gid), state.hybrid_clock.birth(), self.stage.phase());
+        let mut has_changed =
+            self.machine.follow(rosters.own_membership(gid), state.hybrid_clock.birth(), self.stage.phase());
         if let Some(interruption) = rosters.interruption(gid, &state.nid) {
             has_changed |= self.machine.note_interruption(interruption);
         }
@@ -224,7 +225,7 @@ impl GroupMachines {
 
     /// Ends the stay of this node, because the group is deleted.
     pub(super) fn end_stay(&mut self, state: &NodeState) {
-        if self.machine.follow(Tenure::NONE, state.hybrid_clock.birth(), self.stage.phase()) {
+        if self.machine.follow(OwnMembership::NONE, state.hybrid_clock.birth(), self.stage.phase()) {
             state.touch();
         }
     }

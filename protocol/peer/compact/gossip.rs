@@ -11,10 +11,10 @@ use crate::{
     clock::HybridTime,
     group::Member,
     identity::{Gid, Nid},
+    own_membership::Interruption,
     packed::Packed,
     peer::{Body, Gossip, Message, Request, Shared},
     rumor::{self, Answer, Handover, Head, Id, MAX_OPAQUE_ID, Page, Position, Rumor, Stretch, Urgency},
-    tenure::Interruption,
     value::{Text, Value},
     wire::{self, Limits},
 };

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::{order::STREAM, *};
 use crate::{
     lifecycle::Phase,
+    own_membership::{Interruption, OwnMembership},
     rumor::streams::{SeenChange, StoredGossip},
-    tenure::{Interruption, Tenure},
 };
 
 /// Returns a process that continues with what is stored.
@@ -61,7 +61,7 @@ fn what_still_waited_after_the_end_of_its_stay_is_a_gap() {
     let mut stored = StoredGossip::default();
     let mut former = process(0, &stored);
     driver.push_all(&mut former, &[1, 2, 3]);
-    assert!(former.follow(Tenure::NONE, None, Phase::Ready));
+    assert!(former.follow(OwnMembership::NONE, None, Phase::Ready));
     former.ledger_mut().begin(&STREAM.rumor(1), 1);
     former.ledger_mut().finish(&STREAM.rumor(1), 1);
     store(&mut former, &mut stored);
@@ -82,7 +82,7 @@ fn what_still_waited_is_a_gap_if_the_node_was_removed_while_it_was_down() {
     let removed = stored.end();
 
     let mut outside = process(0, &stored);
-    assert!(outside.follow(Tenure::Removed { edit: Some(removed) }, None, Phase::Ready));
+    assert!(outside.follow(OwnMembership::Removed { edit: Some(removed) }, None, Phase::Ready));
     assert_eq!(deliveries(&driver.deliver(&mut outside, Vec::new())), ["gap of 3"]);
 
     let mut back = process(0, &stored);

@@ -4,7 +4,7 @@ use super::{order::STREAM, *};
 use crate::{
     clock::Birth,
     lifecycle::Phase,
-    tenure::{Interruption, Tenure},
+    own_membership::{Interruption, OwnMembership},
 };
 
 fn stamp(sequence: u64) -> HybridTime {
@@ -16,8 +16,8 @@ fn born_at(sequence: u64) -> Option<Birth> {
     Some(Birth { of_state: born, of_process: born, certain: born })
 }
 
-fn listed(since: u64, edit: u64) -> Tenure {
-    Tenure::Listed { since: Duration::from_secs(since), edit: Some(stamp(edit)) }
+fn listed(since: u64, edit: u64) -> OwnMembership {
+    OwnMembership::Listed { since: Duration::from_secs(since), edit: Some(stamp(edit)) }
 }
 
 fn outsider() -> GossipNode {
@@ -54,7 +54,7 @@ fn the_rumors_in_doubt_after_a_lone_birth_are_a_gap() {
 fn a_push_begins_the_stay_of_an_unlisted_node_at_its_own_put_or_else_at_that_rumor() {
     for (own_put, expected) in [(Some(stamp(2)), &["run 2", "run 3"][..]), (None, &["run 3"])] {
         let (mut driver, mut guest) = (Driver::of(1), outsider());
-        guest.follow(Tenure::Unlisted { since: Duration::ZERO, own_put }, born_at(1), Phase::Ready);
+        guest.follow(OwnMembership::Unlisted { since: Duration::ZERO, own_put }, born_at(1), Phase::Ready);
         driver.ask(&mut guest, 7, Request::Compare { hash: 1, after: None, buckets: Vec::new() });
         assert!(!guest.is_in_group(), "a comparison does not say that its sender lists the node");
         assert_eq!(driver.push_all(&mut guest, &[3, 2, 1]), expected);
@@ -69,13 +69,13 @@ fn a_removal_runs_what_waits_and_the_cursor_outlasts_the_stay() {
     let (mut driver, mut member) = (Driver::of(1), outsider());
     member.follow(listed(1, 1), born_at(1), Phase::Ready);
     assert_eq!(driver.push_all(&mut member, &[1, 3]), ["run 1"]);
-    assert!(member.follow(Tenure::NONE, born_at(1), Phase::Ready));
+    assert!(member.follow(OwnMembership::NONE, born_at(1), Phase::Ready));
     assert_eq!(deliveries(&driver.deliver(&mut member, Vec::new())), ["gap of 1", "run 3"]);
     assert_eq!(driver.push_all(&mut member, &[4]), NOTHING);
     // a wrong clock has stamped the second edit
     member.follow(listed(2, 1), born_at(1), Phase::Ready);
     assert_eq!(driver.push_all(&mut member, &[1, 2, 3, 4]), ["run 4"]);
-    member.follow(Tenure::NONE, born_at(1), Phase::Ready);
+    member.follow(OwnMembership::NONE, born_at(1), Phase::Ready);
     member.follow(listed(3, 7), born_at(1), Phase::Ready);
     assert_eq!(driver.push_all(&mut member, &[6, 7, 5]), ["run 7"]);
 }
@@ -85,7 +85,7 @@ fn a_removal_leaves_later_rumors_and_the_holes_before_them_to_the_next_stay() {
     let (mut driver, mut member) = (Driver::of(1), outsider());
     member.follow(listed(1, 1), born_at(1), Phase::Ready);
     assert_eq!(driver.push_all(&mut member, &[1, 5]), ["run 1"]);
-    assert!(member.follow(Tenure::Removed { edit: Some(stamp(2)) }, born_at(1), Phase::Ready));
+    assert!(member.follow(OwnMembership::Removed { edit: Some(stamp(2)) }, born_at(1), Phase::Ready));
     assert_eq!(deliveries(&driver.deliver(&mut member, Vec::new())), NOTHING);
     assert_eq!(member.held_back(), 0);
     member.follow(listed(2, 4), born_at(1), Phase::Ready);
@@ -118,7 +118,7 @@ fn the_earliest_return_after_a_removal_begins_the_stay() {
 #[test]
 fn a_guest_that_hands_out_its_own_rumors_fetches_none() {
     let (mut driver, mut guest) = (Driver::of(2), outsider());
-    guest.follow(Tenure::Unlisted { since: Duration::ZERO, own_put: None }, born_at(1), Phase::Ready);
+    guest.follow(OwnMembership::Unlisted { since: Duration::ZERO, own_put: None }, born_at(1), Phase::Ready);
     assert_eq!(driver.push_all(&mut guest, &[1]), ["run 1"]);
     driver.broadcast(&mut guest, 10);
     driver.now += Duration::from_secs(10);
@@ -147,7 +147,7 @@ fn a_restarted_node_takes_no_rumor_until_it_has_heard_of_the_edits_that_it_has_m
 #[test]
 fn an_own_rumor_that_comes_back_to_a_sender_outside_does_not_date_its_stay() {
     let (mut driver, mut guest) = (Driver::of(2), outsider());
-    guest.follow(Tenure::Unlisted { since: Duration::ZERO, own_put: None }, born_at(1), Phase::Ready);
+    guest.follow(OwnMembership::Unlisted { since: Duration::ZERO, own_put: None }, born_at(1), Phase::Ready);
     driver.now += Duration::from_secs(10);
     driver.ask(&mut guest, 1, Request::Push(rumor(StreamId { origin: 0, ..STREAM }.rumor(1), 1)));
     assert!(guest.stay() > Some(stamp(2)), "{:?}", guest.stay());
@@ -156,7 +156,7 @@ fn an_own_rumor_that_comes_back_to_a_sender_outside_does_not_date_its_stay() {
 #[test]
 fn a_push_that_overtakes_the_edit_begins_the_stay_with_that_edit() {
     let (mut driver, mut guest) = (Driver::of(1), outsider());
-    guest.follow(Tenure::Unlisted { since: Duration::ZERO, own_put: None }, born_at(1), Phase::Ready);
+    guest.follow(OwnMembership::Unlisted { since: Duration::ZERO, own_put: None }, born_at(1), Phase::Ready);
     guest.note_listing(stamp(3));
     assert_eq!(driver.push_all(&mut guest, &[2, 3]), ["run 3"]);
 }

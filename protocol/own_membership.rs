@@ -1,4 +1,4 @@
-//! [`Tenure`]: what the views of a node have said of the node itself. The rosters keep it, and gossip reads it.
+//! [`OwnMembership`]: what the views of a node have said of the node itself. The rosters keep it, and gossip reads it.
 
 use std::time::Duration;
 
@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::HybridTime;
 
-/// The place of a node in one group. The time `since` the start of the node tells one tenure from the next.
+/// The place of a node in one group. The time `since` the start of the node tells one membership from the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Tenure {
+pub enum OwnMembership {
     /// The node has no view of the group, or has heard of its shared removal.
     Removed {
         /// The stamp of the edit that has removed it, if the roster has that.
@@ -31,7 +31,7 @@ pub enum Tenure {
 }
 
 /// The last time in which a node was out of a group that it is in again. A node that was away meanwhile has heard of neither edit, so
-/// no tenure shows it.
+/// no [`OwnMembership`] shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Interruption {
     /// The stamp of an edit that has left the node out. A stay with a lower stamp has ended.
@@ -40,15 +40,15 @@ pub struct Interruption {
     pub returned: Option<HybridTime>,
 }
 
-impl Tenure {
+impl OwnMembership {
     /// That of a node without a view.
-    pub const NONE: Tenure = Tenure::Removed { edit: None };
+    pub const NONE: OwnMembership = OwnMembership::Removed { edit: None };
 
-    /// Returns when the tenure began, unless the node has none.
+    /// Returns when the membership began, unless the node has none.
     pub const fn since(self) -> Option<Duration> {
         match self {
-            Tenure::Removed { .. } => None,
-            Tenure::Unlisted { since, .. } | Tenure::Listed { since, .. } => Some(since),
+            OwnMembership::Removed { .. } => None,
+            OwnMembership::Unlisted { since, .. } | OwnMembership::Listed { since, .. } => Some(since),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The [`Tenure`] of this node in each group, from which gossip takes the beginning and the end of its stay.
+//! The [`OwnMembership`] of this node in each group, from which gossip takes the beginning and the end of its stay.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use crate::{
     clock::HybridTime,
     group::Groups,
     identity::{Gid, Nid},
-    tenure::{Interruption, Tenure},
+    own_membership::{Interruption, OwnMembership},
     time::UnixMicros,
 };
 
@@ -19,12 +19,12 @@ impl Rosters {
     }
 
     /// Returns what the views of a group have said of this node.
-    pub fn tenure(&self, gid: &Gid) -> Tenure {
+    pub fn own_membership(&self, gid: &Gid) -> OwnMembership {
         if gid.is_all() {
             // a node that was removed from `all` still needs the news of membership
-            return self.tenure_in_all;
+            return self.own_membership_in_all;
         }
-        self.rosters.get(gid).map_or(Tenure::NONE, |roster| roster.tenure)
+        self.rosters.get(gid).map_or(OwnMembership::NONE, |roster| roster.own_membership)
     }
 
     /// Returns the last time in which shared edits had a node out of a group that it is in now.
@@ -60,7 +60,7 @@ impl Rosters {
     }
 
     fn enter_all(&mut self) {
-        self.tenure_in_all = Tenure::Listed { since: self.now, edit: Some(self.hybrid_time) };
+        self.own_membership_in_all = OwnMembership::Listed { since: self.now, edit: Some(self.hybrid_time) };
     }
 
     /// Notes that an operator brings this node together with others. If it has always been alone, it is a newcomer in their `all`.
@@ -80,7 +80,7 @@ impl Rosters {
     /// may have dropped that, or the caller's view no longer listed the member.
     fn has_lost_seat(&self, gid: &Gid) -> bool {
         self.rosters.get(gid).is_some_and(|roster| {
-            (roster.has_lost_seat || matches!(roster.tenure, Tenure::Listed { .. }))
+            (roster.has_lost_seat || matches!(roster.own_membership, OwnMembership::Listed { .. }))
                 && roster.follows
                 && roster.private.base.is_none()
                 && !roster.private.marks.contains_key(&self.me)
@@ -89,30 +89,33 @@ impl Rosters {
         })
     }
 
-    /// Brings the tenure up to date after a view has come or gone, or the seat of this node may have changed.
-    pub(super) fn update_tenure(&mut self, gid: &Gid, groups: &Groups) {
+    /// Brings this node's membership up to date after a view has come or gone, or the seat of this node may have changed.
+    pub(super) fn update_own_membership(&mut self, gid: &Gid, groups: &Groups) {
         if gid.is_all() {
-            return self.update_tenure_in_all(gid);
+            return self.update_own_membership_in_all(gid);
         }
         let is_listed = groups.lists(gid, &self.me);
         let has_lost_seat = groups.has(gid) && !is_listed && self.has_lost_seat(gid);
         let is_removed = !groups.has(gid) || self.has_left_gossip(gid) || has_lost_seat;
         let Some(roster) = self.rosters.get_mut(gid) else { return };
         roster.has_lost_seat = has_lost_seat;
-        let since = roster.tenure.since().unwrap_or(self.now);
-        let tenure = match roster.tenure {
-            _ if is_removed => Tenure::Removed { edit: roster.removal(&self.me) },
-            listed @ Tenure::Listed { .. } => listed,
-            _ if is_listed => Tenure::Listed { since, edit: roster.listing(&self.me) },
-            _ => Tenure::Unlisted { since, own_put: roster.own_put() },
+        let since = roster.own_membership.since().unwrap_or(self.now);
+        let own_membership = match roster.own_membership {
+            _ if is_removed => OwnMembership::Removed { edit: roster.removal(&self.me) },
+            listed @ OwnMembership::Listed { .. } => listed,
+            _ if is_listed => OwnMembership::Listed { since, edit: roster.listing(&self.me) },
+            _ => OwnMembership::Unlisted { since, own_put: roster.own_put() },
         };
-        if std::mem::replace(&mut roster.tenure, tenure).since().is_some() && is_removed && groups.has(gid) {
+        if std::mem::replace(&mut roster.own_membership, own_membership).since().is_some()
+            && is_removed
+            && groups.has(gid)
+        {
             self.services.entered.insert(gid.clone());
         }
     }
 
-    /// Begins a new tenure when this node returns to `all`, so that it is not owed the rumors of the time between.
-    fn update_tenure_in_all(&mut self, all: &Gid) {
+    /// Begins a new membership when this node returns to `all`, so that it is not owed the rumors of the time between.
+    fn update_own_membership_in_all(&mut self, all: &Gid) {
         let is_removed = self.has_removed(all, &self.me);
         if std::mem::replace(&mut self.is_removed_from_all, is_removed) && !is_removed {
             self.enter_all();
