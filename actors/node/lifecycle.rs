@@ -84,7 +84,7 @@ impl Lifecycle {
             && let Some(membership) = &self.node.caller().wiring().actors.membership
         {
             // Delivery fails if the node has ended.
-            crate::runtime::task::spawn(membership.deliver(Observed::Stop(self.state.retirement())).map(drop));
+            crate::runtime::task::spawn(membership.deliver(Observed::Stop(self.state.self_removal_stamp())).map(drop));
         }
         self.phases.give(input);
     }

@@ -263,8 +263,8 @@ impl NodeState {
     }
 
     /// Returns the stamp with which this node marks itself out of its groups if it stops now.
-    pub(crate) fn retirement(&self) -> Stamp {
-        self.rosters.borrow().retirement(self.hybrid_clock.read().get())
+    pub(crate) fn self_removal_stamp(&self) -> Stamp {
+        self.rosters.borrow().self_removal_stamp(self.hybrid_clock.read().get())
     }
 
     /// Draws a unique name.

@@ -90,7 +90,7 @@ impl Rosters {
             // a node that is away may be in a group of this name that no other node knows
             is_public: among.is_none()
                 && is_put
-                && self.absent.keys().any(|nid| !self.has_retired(nid) && !self.may_know_of(gid, nid)),
+                && self.absent.keys().any(|nid| !self.has_removed_itself(nid) && !self.may_know_of(gid, nid)),
             ..Order::default()
         }
     }

@@ -1,6 +1,6 @@
 //! What goes with the record of a member: its declaration, and the views that only declarations have made.
 //!
-//! A seed holds the groups of its newcomers, so that they can be called through it. Such a view is *vacant* while it lists nobody. The seed
+//! A seed holds the groups of its newcomers, so that they can be called through it. Such a view can become empty. The seed
 //! drops it once no declarer can return with its state, or when it needs the room, and makes it again for the next member. That is no edit.
 
 use std::collections::BTreeSet;
@@ -49,8 +49,8 @@ impl Rosters {
         }
         self.declarations.retain(is_kept);
         self.absent.retain(|nid, _| is_kept(nid));
-        self.withdrawn.retain(is_kept);
-        self.retired.retain(|nid, _| is_kept(nid));
+        self.unasked_strays.retain(is_kept);
+        self.self_removals.retain(|nid, _| is_kept(nid));
         self.undeclared.retain(|nid, _| is_kept(nid));
         for roster in self.rosters.active_mut().filter(|roster| !roster.barred.is_empty()) {
             roster.barred.retain(|nid| swim.status(nid).is_some());
@@ -59,26 +59,26 @@ impl Rosters {
             if self.rosters.contains_key(&gid) {
                 // the stored roster has the declarers
                 self.roster_mut(&gid);
-                self.review_vacancy(&gid, groups);
+                self.review_empty_view(&gid, groups);
             }
         }
     }
 
     /// Reviews the groups that a node has declared, because it has come or gone.
-    pub(super) fn review_vacancies(&mut self, nid: &Nid, groups: &mut Groups) {
+    pub(super) fn review_empty_views(&mut self, nid: &Nid, groups: &mut Groups) {
         for gid in self.declarations.of(nid).map(|declaration| declaration.groups.clone()).unwrap_or_default() {
-            self.review_vacancy(&gid, groups);
+            self.review_empty_view(&gid, groups);
         }
     }
 
-    /// Drops a vacant view to which nobody can return, or makes it again for a member.
-    pub(super) fn review_vacancy(&mut self, gid: &Gid, groups: &mut Groups) {
+    /// Drops an empty view to which nobody can return, or makes it again for a member.
+    pub(super) fn review_empty_view(&mut self, gid: &Gid, groups: &mut Groups) {
         let Some(roster) = self.rosters.get(gid) else { return };
-        let may_return = |nid: Nid| self.declarations.of(&nid).is_some() && !self.has_retired(&nid);
-        if self.is_vacant(roster, groups) && !roster.members(&self.declarations).any(may_return) {
-            self.vacate(gid, groups);
+        let may_return = |nid: Nid| self.declarations.of(&nid).is_some() && !self.has_removed_itself(&nid);
+        if self.has_empty_view(roster, groups) && !roster.members(&self.declarations).any(may_return) {
+            self.drop_empty_view(gid, groups);
         }
-        let Some(roster) = self.rosters.get(gid).filter(|roster| roster.is_vacated) else { return };
+        let Some(roster) = self.rosters.get(gid).filter(|roster| roster.has_dropped_view) else { return };
         if roster.members(&self.declarations).any(|nid| self.is_there(gid, &nid, groups)) {
             if let Err(why) = self.show(gid, groups) {
                 self.services.refused.push((gid.clone(), why));
@@ -88,18 +88,18 @@ impl Rosters {
         }
     }
 
-    /// Drops a vacant view if there would be no room for that of this group.
+    /// Drops an empty view if there would be no room for that of this group.
     pub(super) fn make_room_for_view(&mut self, gid: &Gid, groups: &mut Groups) {
         if groups.has(gid) || !groups.is_full() {
             return;
         }
-        let vacant = self.rosters.all().find(|roster| self.is_vacant(roster, groups));
-        if let Some(vacant) = vacant.map(|roster| roster.gid.clone()) {
-            self.vacate(&vacant, groups);
+        let empty = self.rosters.all().find(|roster| self.has_empty_view(roster, groups));
+        if let Some(empty) = empty.map(|roster| roster.gid.clone()) {
+            self.drop_empty_view(&empty, groups);
         }
     }
 
-    fn is_vacant(&self, roster: &Roster, groups: &Groups) -> bool {
+    fn has_empty_view(&self, roster: &Roster, groups: &Groups) -> bool {
         let has_seats =
             |layer: &Layer| layer.marks.values().any(|mark| mark.seat.is_some() && !mark.stamp.is_remembered());
         groups.entry(&roster.gid).is_ok_and(|view| view.members.is_empty())
@@ -107,9 +107,9 @@ impl Rosters {
             && !roster.layers().any(|layer| has_seats(layer) || layer.mentions(&self.me))
     }
 
-    fn vacate(&mut self, gid: &Gid, groups: &mut Groups) {
+    fn drop_empty_view(&mut self, gid: &Gid, groups: &mut Groups) {
         self.hide(gid, groups);
-        self.roster_mut(gid).is_vacated = true;
+        self.roster_mut(gid).has_dropped_view = true;
         self.update_own_membership(gid, groups);
     }
 

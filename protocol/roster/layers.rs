@@ -26,9 +26,9 @@ pub(super) enum Side {
 
 /// The farewell of a node without a data directory.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Retirement {
+pub(super) struct SelfRemoval {
     pub stamp: Stamp,
-    /// Whether a node may hold the group without this mark: a member that was away, or the retired node's next process, if that has
+    /// Whether a node may hold the group without this mark: a member that was away, or the stopped node's next process, if that has
     /// started before the farewell came. These hear only of shared marks.
     pub may_be_missed: bool,
 }
@@ -53,9 +53,9 @@ pub(super) struct Roster {
     /// The nodes that a private edit has removed while they were away. They may think that they are still in the group.
     pub barred: BTreeSet<Nid>,
     /// The private marks that come from farewells, until members compare this roster.
-    pub retirements: BTreeMap<Nid, Retirement>,
+    pub self_removals: BTreeMap<Nid, SelfRemoval>,
     /// Whether this node has dropped its view for lack of members, and makes it again for the next one.
-    pub is_vacated: bool,
+    pub has_dropped_view: bool,
     /// What the views of the group have said of this node.
     pub own_membership: OwnMembership,
     /// Whether a shared put has ended that membership, although no mark says so.
@@ -76,8 +76,8 @@ impl Roster {
             shown: None,
             is_stored: false,
             barred: BTreeSet::new(),
-            retirements: BTreeMap::new(),
-            is_vacated: false,
+            self_removals: BTreeMap::new(),
+            has_dropped_view: false,
             own_membership: OwnMembership::NONE,
             has_lost_seat: false,
             version: 0,

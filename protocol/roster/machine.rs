@@ -44,9 +44,9 @@ pub struct Rosters {
     /// The nodes that edits may have taken out of their last group. See `strays.rs`.
     pub(super) unseated: BTreeSet<Nid>,
     /// The addresses that have left `all` with their last group, and that the membership has yet to ask.
-    pub(super) withdrawn: BTreeSet<Nid>,
+    pub(super) unasked_strays: BTreeSet<Nid>,
     /// The last farewell of each node that has stopped without a data directory.
-    pub(super) retired: BTreeMap<Nid, Stamp>,
+    pub(super) self_removals: BTreeMap<Nid, Stamp>,
     /// How many records of the membership had expired when the rosters were last pruned.
     pub(super) expired_at_last_prune: u64,
     /// The span of the lives in which the nodes have started whose groups this node has forgotten.
@@ -151,8 +151,8 @@ impl Rosters {
             expelled: BTreeSet::new(),
             hidden: BTreeMap::new(),
             unseated: BTreeSet::new(),
-            withdrawn: BTreeSet::new(),
-            retired: BTreeMap::new(),
+            unasked_strays: BTreeSet::new(),
+            self_removals: BTreeMap::new(),
             expired_at_last_prune: 0,
             forgotten_starts: None,
             forget_after: SwimConfig::default().forget_after,

@@ -21,12 +21,12 @@ impl Rosters {
         let nid = node.key();
         let absence = self.absent.remove(&nid);
         let has_returned = absence.is_some();
-        let was_withdrawn = self.withdrawn.remove(&nid);
+        let was_unasked_stray = self.unasked_strays.remove(&nid);
         if self.is_expelled(&nid) {
             self.hide_in_all(node.clone());
         } else if !groups.has_met(&nid) {
             groups.seat(&Gid::all(), &absence.map_or_else(|| Seat::from(node.clone()), |absence| absence.seat));
-            if was_withdrawn {
+            if was_unasked_stray {
                 self.version += 1;
             } else {
                 self.note_change(&Gid::all());
@@ -39,9 +39,9 @@ impl Rosters {
                 self.note_behind(&gid, &nid, groups);
             }
         }
-        self.review_vacancies(&nid, groups);
+        self.review_empty_views(&nid, groups);
         self.remind_of_deletions(&nid);
-        self.remind_of_retirements(&nid, groups);
+        self.remind_of_self_removals(&nid, groups);
     }
 
     /// Brings the place of a peer in `all` up to date with the roster of that group. Returns whether the peer is expelled.
@@ -89,14 +89,14 @@ impl Rosters {
         let seat = in_all.or_else(|| Some(self.absent.remove(&nid)?.seat)).unwrap_or_else(|| node.clone().into());
         self.absent.insert(nid, Absence { seat, named_in: BTreeSet::new() });
         self.hidden.remove(&nid);
-        if self.withdrawn.remove(&nid) {
+        if self.unasked_strays.remove(&nid) {
             self.note_change(&Gid::all());
         }
         let views = groups.forget(&nid);
         for (gid, _) in &views {
             self.note_change(gid);
         }
-        self.review_vacancies(&nid, groups);
+        self.review_empty_views(&nid, groups);
         views
     }
 
@@ -178,7 +178,7 @@ impl Rosters {
             } else {
                 self.update(&gid, &nid, groups);
                 self.note_behind(&gid, &nid, groups);
-                self.review_vacancy(&gid, groups);
+                self.review_empty_view(&gid, groups);
             }
         }
     }

@@ -84,7 +84,7 @@ impl Rosters {
         if let Some(roster) = self.rosters.get(gid) {
             snapshot.shared = roster.shared().clone();
             snapshot.private = roster.private.clone();
-            snapshot.declarers = self.declarers(roster, |_| view.is_some() || roster.is_vacated);
+            snapshot.declarers = self.declarers(roster, |_| view.is_some() || roster.has_dropped_view);
             snapshot.is_restricted = [roster.shared(), &roster.private]
                 .into_iter()
                 .filter_map(Layer::put)
@@ -161,7 +161,7 @@ impl Rosters {
                 self.depart(&member.node, groups);
             }
         }
-        let is_vacated = !groups.has(gid) && !snapshot.declarers.is_empty();
+        let has_dropped_view = !groups.has(gid) && !snapshot.declarers.is_empty();
         for (WrittenNode(node), started) in snapshot.declarers {
             let declaration = Declaration::partial(node, started, gid.clone());
             let declaration = match self.declarations.of(&declaration.nid) {
@@ -173,7 +173,7 @@ impl Rosters {
         self.rosters.remove(gid);
         let roster = self.roster_mut(gid);
         roster.is_stored = true;
-        roster.is_vacated = is_vacated;
+        roster.has_dropped_view = has_dropped_view;
         roster.merge(Side::Shared, snapshot.shared);
         roster.merge(Side::Private, snapshot.private);
         if let Some(roster) = self.rosters.get_mut(gid) {

@@ -3,7 +3,7 @@
 //! No verdict removes such an address, because its node may be about to start. Once no group names it, nobody expects that any more, and it
 //! would only make every call on `all` fail.
 //!
-//! An address that nobody has asked yet may have a node. It is *withdrawn*: calls leave it out at once, and the membership still asks it
+//! An address that nobody has asked yet may have a node. Calls leave it out at once, and the membership still asks it
 //! once. A node that answers is back in `all`. Subscribers hear of a change of `all` only if none does.
 
 use super::{layer::Layer, machine::Rosters};
@@ -43,13 +43,13 @@ impl Rosters {
                 groups.unseat(&all, &nid);
                 self.version += 1;
                 strays.push(seat.node);
-            } else if !self.withdrawn.contains(&nid) {
+            } else if !self.unasked_strays.contains(&nid) {
                 continue;
             }
             if swim.status(&nid) == Some(Status::Pending) {
-                self.withdrawn.insert(nid);
+                self.unasked_strays.insert(nid);
             } else {
-                self.withdrawn.remove(&nid);
+                self.unasked_strays.remove(&nid);
                 swim.stop_asking(&nid);
                 self.note_change(&all);
             }
@@ -60,9 +60,9 @@ impl Rosters {
     /// Notes that an address has not answered its first probe. Returns whether it is in no group, and so is about to be forgotten.
     pub fn note_unanswered(&mut self, nid: &Nid, groups: &Groups) -> bool {
         if groups.has_met(nid) {
-            self.withdrawn.remove(nid);
+            self.unasked_strays.remove(nid);
         }
-        let is_stray = self.withdrawn.contains(nid);
+        let is_stray = self.unasked_strays.contains(nid);
         if is_stray {
             self.unseated.insert(*nid);
         }

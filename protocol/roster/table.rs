@@ -91,7 +91,7 @@ impl RosterTable {
         let is_dormant = |_: &Gid, roster: &mut Box<Roster>| {
             roster.deleted_at().is_some_and(|time| time < horizon)
                 && roster.private.is_empty()
-                && roster.retirements.is_empty()
+                && roster.self_removals.is_empty()
                 && roster.barred.is_empty()
         };
         for (_, roster) in self.active.extract_if(.., is_dormant) {

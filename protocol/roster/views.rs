@@ -48,7 +48,7 @@ impl Rosters {
         let Some(roster) = self.rosters.get_mut(gid) else { return };
         let followed = roster.follows;
         roster.settle(&self.me, &self.declarations);
-        roster.share_retirements();
+        roster.share_self_removals();
         if !roster.shared().is_public
             && !roster.shared().is_empty()
             && self.declarations.naming(gid, &self.me).is_some()
@@ -95,7 +95,7 @@ impl Rosters {
         let has_new_base = std::mem::replace(&mut roster.shown, stamp) != stamp;
         let is_deleted = roster.base().is_some_and(|base| base.put.is_none());
         let is_member = roster.lists(&self.me, &self.declarations);
-        roster.is_vacated &= !(has_new_base && is_deleted);
+        roster.has_dropped_view &= !(has_new_base && is_deleted);
         match (groups.has(gid), has_new_base) {
             (false, _) if !is_member => {}
             (true, true) if is_deleted && !is_member => {
@@ -136,7 +136,7 @@ impl Rosters {
     /// Makes a view anew. It shares the memory of the set that was put for as long as it equals that.
     pub(super) fn show(&mut self, gid: &Gid, groups: &mut Groups) -> Result<(), CallError> {
         self.make_room_for_view(gid, groups);
-        self.roster_mut(gid).is_vacated = false;
+        self.roster_mut(gid).has_dropped_view = false;
         let roster = &self.rosters[gid];
         let mut entry = match roster.base().and_then(|base| base.put.as_ref()) {
             Some(put) => {

@@ -115,7 +115,7 @@ fn may_have_merged(net: &Net, history: &History, node: usize) -> bool {
     history.exempts(Exemption::ClustersMayHaveMerged, history.cluster_may_have_joined(net, node))
 }
 
-fn has_retired(net: &Net, history: &History, member: usize, put: &Put) -> bool {
+fn has_removed_itself(net: &Net, history: &History, member: usize, put: &Put) -> bool {
     let has_stopped = net.state::<Chronicle>().has_stopped(member, put.at);
     history.exempts(Exemption::StoppedWithoutDisk, has_stopped && !net.has_disk(member))
 }
@@ -210,7 +210,7 @@ pub(super) fn puts<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
                 let must_stay = || {
                     stays
                         && !history.exempts(Exemption::MemberLies, has_left_by_a_lie(net, *other))
-                        && !has_retired(net, history, *other, put)
+                        && !has_removed_itself(net, history, *other, put)
                         && !has_restarted_apart(net, history, *other, on)
                 };
                 if named && !held && (!history.watched || must_stay()) {

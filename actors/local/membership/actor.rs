@@ -492,7 +492,7 @@ impl Handler<Observed> for Membership {
             Observed::Cluster(stated) => _ = self.membership.borrow_mut().swim.relate(&stated, true),
             Observed::RoundTrip(took) => self.membership.borrow_mut().swim.note_round_trip(took),
             Observed::Event(event) => self.membership.borrow().notify(event),
-            Observed::Stop(stamp) => _ = self.membership.borrow_mut().retirement.get_or_insert(stamp),
+            Observed::Stop(stamp) => _ = self.membership.borrow_mut().self_removal.get_or_insert(stamp),
         }
     }
 }
@@ -540,7 +540,7 @@ impl Handler<Farewell> for Membership {
             // after a restart, the node joins through the members that it has now
             saving.freeze();
         } else {
-            self.membership.borrow_mut().retirement.get_or_insert_with(|| self.state.retirement());
+            self.membership.borrow_mut().self_removal.get_or_insert_with(|| self.state.self_removal_stamp());
         }
         let leaving = self.leave(context);
         let membership = self.membership.clone();

@@ -241,11 +241,11 @@ impl Membership {
             entries.extend(call.arguments.get(2).into_iter().flat_map(peer::read_accusations));
             entries.extend(peer::read_news(first.clone()).map_err(rejected)?);
             self.take_news(entries, facts, context);
-            if let Some((peer, stamp)) = call.arguments.get(3).and_then(wire::read_retirement) {
+            if let Some((peer, stamp)) = call.arguments.get(3).and_then(wire::read_self_removal) {
                 let clock = self.state.time_of_day();
                 self.membership
                     .borrow_mut()
-                    .change_groups(|rosters, views, _| rosters.retire(&peer, stamp, clock, views));
+                    .change_groups(|rosters, views, _| rosters.apply_self_removal(&peer, stamp, clock, views));
                 self.drive([], context);
             }
         }

@@ -166,7 +166,7 @@ impl member_list::Membership for Knowledge<'_> {
 
     fn away(&self, gid: &Gid) -> Group {
         let away = self.rosters.away(gid, self.groups);
-        away.only(|member| self.swim.remembers(&member.nid) && !self.rosters.has_retired(&member.nid))
+        away.only(|member| self.swim.remembers(&member.nid) && !self.rosters.has_removed_itself(&member.nid))
     }
 
     fn continues(&self, peer: &Nid, life: u64) -> Option<bool> {

@@ -77,7 +77,7 @@ impl Membership {
             Gid::local(),
             "gossip",
             "news",
-            wire::with_retirement(news, self.state.nid, membership.retirement),
+            wire::with_self_removal(news, self.state.nid, membership.self_removal),
         );
         let neighbours = membership.swim.neighbours().into_iter().filter(|peer| membership.swim.spreads_news(peer));
         for node in neighbours.filter_map(|peer| membership.address(&peer)) {

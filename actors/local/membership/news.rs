@@ -62,7 +62,7 @@ impl Membership {
             self.passive_calls(membership, self.seats_of(&self.state.nid), |sid| ("rem", Value::from(sid.as_str())));
         let mut broadcasts = Vec::new();
         for news in self.take_due_news(membership, NewsTiming::AtOnce) {
-            let news = wire::with_retirement(news, self.state.nid, membership.retirement);
+            let news = wire::with_self_removal(news, self.state.nid, membership.self_removal);
             broadcasts.push(self.broadcast("news", news, FAREWELL));
         }
         let (sender, receiver) = oneshot::channel();

@@ -150,7 +150,7 @@ pub(crate) struct MembershipState {
     /// The failed peers that this node has made the passive members remove.
     pub(super) told: BTreeSet<Nid>,
     /// The stamp with which this node marks itself out of its groups, once it ends without a data directory.
-    pub(super) retirement: Option<Stamp>,
+    pub(super) self_removal: Option<Stamp>,
     /// Whether a warning was logged that the member list is full.
     pub(super) warned_full: bool,
     /// Whether the log has said that no member reaches this node.
@@ -215,7 +215,7 @@ impl MembershipState {
             comparisons: Comparisons::default(),
             told: BTreeSet::new(),
             is_all_changed: false,
-            retirement: None,
+            self_removal: None,
             warned_full: false,
             is_out_of_reach: false,
             entered_all: false,

@@ -41,7 +41,7 @@ pub(super) fn entries(entries: &[Entry]) -> Value {
 }
 
 /// Adds to the arguments of news that a node marks itself out of its groups with a stamp, if it has one.
-pub(super) fn with_retirement(mut news: Vec<Value>, node: Nid, stamp: Option<Stamp>) -> Vec<Value> {
+pub(super) fn with_self_removal(mut news: Vec<Value>, node: Nid, stamp: Option<Stamp>) -> Vec<Value> {
     if let Some(text) = stamp.and_then(|stamp| serde_json::to_string(&(node, stamp)).ok()) {
         news.resize(3, Value::Null);
         news.push(text.into());
@@ -49,7 +49,7 @@ pub(super) fn with_retirement(mut news: Vec<Value>, node: Nid, stamp: Option<Sta
     news
 }
 
-pub(super) fn read_retirement(argument: &Value) -> Option<(Nid, Stamp)> {
+pub(super) fn read_self_removal(argument: &Value) -> Option<(Nid, Stamp)> {
     serde_json::from_str(argument.as_str()?).ok()
 }
 
