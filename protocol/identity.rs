@@ -17,7 +17,7 @@
 //! # Prefixes
 //!
 //! An application can serve a node under a prefix of its own: `PUT http://10.0.0.7:8080/cluster/GID/SERVICE/METHOD`. The prefix
-//! is a further key of the address, `{ip, port, mountedAt: "/cluster"}`, and `10.0.0.7:8080/cluster` as text. It is no part of
+//! is an extra field of the address, `{ip, port, mountedAt: "/cluster"}`, and `10.0.0.7:8080/cluster` as text. It is no part of
 //! the identity, so no two nodes can share an ip and a port under different prefixes. Nodes that do not know the key, such as
 //! reference nodes, keep it and answer such a node, but their own calls lack the prefix and reach the application instead.
 

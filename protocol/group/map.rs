@@ -22,11 +22,11 @@ pub const MAX_GROUPS: usize = 4_096;
 /// The most members that the groups of a node have together, beside those of `all`. Each takes a few hundred bytes.
 pub const MAX_TOTAL_MEMBERS: usize = MAX_MEMBERS;
 
-/// The most memory that the options of one group take together with the further keys of its nodes, in bytes. A guess:
+/// The most memory that the options of one group take together with the extra fields of its nodes, in bytes. A guess:
 /// a message of the largest size, or a key with a short function for each of twenty thousand nodes.
 pub const MAX_OPTION_BYTES: usize = 8 << 20;
 
-/// The most memory that the options and further keys of all groups take together, in bytes. A guess. The nodes of a group
+/// The most memory that the options and extra fields of all groups take together, in bytes. A guess. The nodes of a group
 /// are also in `all`, so their keys count twice.
 pub const MAX_TOTAL_OPTION_BYTES: usize = 64 << 20;
 
@@ -370,7 +370,7 @@ impl Groups {
         Ok(self.entries.remove(gid).ok_or_else(|| unknown(gid))?.members)
     }
 
-    /// Adds nodes to `all`. A node whose further keys have no room is added with its address alone.
+    /// Adds nodes to `all`. A node whose extra fields have no room is added with its address alone.
     pub fn meet(&mut self, nodes: impl IntoIterator<Item = NodeAddr>) {
         let mut room: Option<usize> = None;
         for mut node in nodes {
@@ -446,7 +446,7 @@ impl Groups {
         self.check_writable(gid)
     }
 
-    /// Checks that there is room for `options` bytes of options and `keys` bytes of nodes' further keys once `freed` bytes are
+    /// Checks that there is room for `options` bytes of options and `keys` bytes of nodes' extra fields once `freed` bytes are
     /// free. The nodes are also added to `all`.
     fn check_room(&self, gid: &Gid, freed: usize, options: usize, keys: usize) -> Result<(), CallError> {
         // most groups have neither
@@ -485,7 +485,7 @@ impl Groups {
         self.entries.iter().filter(|(gid, _)| !gid.is_all()).map(|(_, entry)| entry.members.len()).sum()
     }
 
-    /// Returns about how many bytes of memory the options of all groups and the further keys of their nodes take.
+    /// Returns about how many bytes of memory the options of all groups and the extra fields of their nodes take.
     pub fn option_bytes(&self) -> usize {
         self.entries.values().map(Entry::option_bytes).sum()
     }
@@ -508,7 +508,7 @@ fn option_bytes(config: &GroupConfig) -> usize {
 fn insert(storage: &SharedStorage, members: &mut Arc<Group>, node: NodeAddr) {
     let is_change = match members.by_nid(&node.key()) {
         None => true,
-        // A member keeps its spelling, so only its further keys can change.
+        // A member keeps its spelling, so only its extra fields can change.
         Some(held) => held.node.is_spelled_like(&node) && held.node != node,
     };
     if is_change {

@@ -45,7 +45,7 @@ pub struct Group {
     by_sid: BTreeMap<Sid, SharedRecord<NamedMember>>,
     /// The key of each member whose NID differs from it.
     key_by_nid: BTreeMap<Nid, Nid>,
-    /// The memory that the further keys of the members take, in bytes.
+    /// The memory that the extra fields of the members take, in bytes.
     extra_bytes: usize,
     /// The digest of the ring.
     digest: u64,
@@ -215,7 +215,7 @@ impl Group {
         }
     }
 
-    /// Adds a node under its [`sid_for`](Group::sid_for), or updates the further keys of a member. A member under
+    /// Adds a node under its [`sid_for`](Group::sid_for), or updates the extra fields of a member. A member under
     /// another spelling of its address stays as it is. Returns the SID of the node.
     pub fn add(&mut self, node: NodeAddr) -> Sid {
         let key = node.key();

@@ -10,8 +10,8 @@
 //! have chosen them. In `all`, nobody chooses spellings, so it adopts the spelling in which a node states [its own
 //! address](Groups::stated).
 //!
-//! The word *key* has three uses here. The key of a *node* is the NID of its canonical address. The key of an *entry* in a set is a
-//! SID, which a caller can choose; a node's second such key is an *alias*. The *further keys* of an address are its fields other than
+//! The word *key* has two uses here. The key of a *node* is the NID of its canonical address. The key of an *entry* in a set is a
+//! SID, which a caller can choose; a node's second such key is an *alias*. The *extra fields* of an address are those other than
 //! `ip` and `port`.
 //!
 //! This module does not know which nodes are alive (see [`swim`](crate::swim)), and does not make views agree. A node computes

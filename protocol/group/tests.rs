@@ -250,7 +250,7 @@ fn a_configuration_is_a_name_or_an_object() {
     }
 }
 
-/// A node with a further key of this many bytes.
+/// A node with an extra field of this many bytes.
 fn with_key(port: u16, bytes: usize) -> NodeAddr {
     node(port).with_extra([("zone", "x".repeat(bytes))].into_iter().collect())
 }

@@ -18,7 +18,7 @@ use crate::{
     value::{Object, Text, Value},
 };
 
-/// The address of a node, and further keys of its configuration.
+/// The address of a node, and extra fields of its configuration.
 ///
 /// ```
 /// # use chinwag_protocol::prelude as chinwag;
@@ -65,7 +65,7 @@ impl NodeAddr {
         NodeAddr(Arc::new(AddressFields { ip: ip.into(), port, extra: None, key: OnceLock::new() }))
     }
 
-    /// Returns the address with further keys beside `ip` and `port`, such as `onStart`.
+    /// Returns the address with extra fields beside `ip` and `port`, such as `onStart`.
     #[must_use]
     pub fn with_extra(mut self, mut extra: Object) -> NodeAddr {
         extra.remove("ip");
@@ -109,7 +109,7 @@ impl NodeAddr {
         }
     }
 
-    /// Returns what other nodes need to call the node: the address without further keys, except for the prefix.
+    /// Returns what other nodes need to call the node: the address without extra fields, except for the prefix.
     #[must_use]
     pub fn bare(&self) -> NodeAddr {
         match self.0.extra {
@@ -179,7 +179,7 @@ impl NodeAddr {
         })
     }
 
-    /// Returns whether both are one node, however its address is written and whatever further keys there are.
+    /// Returns whether both are one node, however its address is written and whatever extra fields there are.
     pub fn is_same_node(&self, other: &NodeAddr) -> bool {
         self.0.port == other.0.port
             && (self.0.ip == other.0.ip || host::canonical(&self.0.ip) == host::canonical(&other.0.ip))

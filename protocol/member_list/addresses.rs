@@ -50,7 +50,7 @@ impl AddressBook {
     }
 
     /// Ends a message. Returns what it has said of the peers that the machine has taken in. An address that was known stays, because
-    /// it may have further keys.
+    /// it may have extra fields.
     pub fn settle(&mut self, swim: &Swim<Nid>) -> Vec<Known> {
         let noted = std::mem::take(&mut self.noted).into_values();
         let taken: Vec<Known> = noted.filter(|peer| swim.status(&peer.nid).is_some()).collect();

@@ -149,7 +149,7 @@ impl Message {
     }
 
     /// Returns the size on the wire and in memory. What the message calls is passed on with it, and can be of any size: an address has
-    /// further keys. A short one is part of every message and does not count on the wire.
+    /// extra fields. A short one is part of every message and does not count on the wire.
     ///
     /// # Errors
     ///

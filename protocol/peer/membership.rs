@@ -59,7 +59,7 @@ pub struct Declared {
 pub struct Entry {
     /// The news.
     pub update: Update<Nid>,
-    /// The address of the member, without further keys.
+    /// The address of the member, without extra fields.
     pub node: NodeAddr,
     /// What the member says of its start, or `None` if the entry leaves that out.
     pub declared: Option<Declared>,

@@ -267,7 +267,7 @@ impl Rosters {
         Ok(Draft { gid, layer, text })
     }
 
-    /// Returns the mark of a rem. A node that has further keys stays under those.
+    /// Returns the mark of a rem. A node that has other keys stays under those.
     fn removal(&self, gid: &Gid, key: &str, order: &Order, groups: &Groups) -> Option<Layer> {
         let is_shared = order.audience != Audience::Called;
         // an add that this node has not heard of may have seated any node

@@ -157,7 +157,7 @@ impl Layer {
         self.put().map_or(0, |put| put.set.len()) + self.marks.len() + self.overruled.len() + self.returns.len()
     }
 
-    /// Returns the memory of the options and of the nodes' further keys, in bytes.
+    /// Returns the memory of the options and of the nodes' extra fields, in bytes.
     pub(super) fn option_bytes(&self) -> usize {
         let seats = self.marks.values().filter_map(|mark| mark.seat.as_ref());
         let of_put = self.put().map_or(0, |put| put.config.options.memory_bytes() + put.set.extra_bytes());

@@ -1,6 +1,6 @@
 //! The parts of a roster as JSON, for messages and for the state file.
 //!
-//! A node is `HOST:PORT`. A node with further keys, and a configuration, are texts in the wire format, which keeps every type.
+//! A node is `HOST:PORT`. A node with extra fields, and a configuration, are texts in the wire format, which keeps every type.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::DeserializeOwned, de::Error as _, ser::Error as _};
 
@@ -30,7 +30,7 @@ fn decode<E: serde::de::Error>(text: &str) -> Result<Value, E> {
     wire::decode(text.as_bytes(), &Limits { bytes: MAX_TOTAL_OPTION_BYTES, ..Limits::default() }).map_err(E::custom)
 }
 
-/// A node with its spelling and its further keys.
+/// A node with its spelling and its extra fields.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct WrittenNode(pub NodeAddr);
 
