@@ -292,16 +292,16 @@ impl Offered {
         self.changes.notify_waiters();
     }
 
-    /// Takes a seat among the messages that the actor has yet to answer. Nobody abandons a one-way message.
-    pub(crate) fn enter(self: &Arc<Offered>, is_one_way: bool) -> Result<MailboxSeat, CallError> {
+    /// Counts a message among those that the actor has yet to answer. Nobody abandons a one-way message.
+    pub(crate) fn enter(self: &Arc<Offered>, is_one_way: bool) -> Result<MailboxPermit, CallError> {
         let others = self.under_way.fetch_add(1, Ordering::Relaxed);
-        let seat = MailboxSeat { offered: self.clone(), is_unanswered: true };
+        let permit = MailboxPermit { offered: self.clone(), is_unanswered: true };
         if self.abandoned.load(Ordering::Relaxed) >= MAX_ABANDONED && others > 0 && !is_one_way {
-            seat.refused();
+            permit.refused();
             let message = format!("{} has left {MAX_ABANDONED} messages unanswered", self.name);
             return Err(CallError::new(ErrorKind::Busy, message));
         }
-        Ok(seat)
+        Ok(permit)
     }
 }
 
@@ -331,27 +331,27 @@ impl fmt::Debug for Offered {
     }
 }
 
-/// The seat of a message among those that an actor has yet to answer. If it is dropped before the answer, the caller has given up,
+/// Counts a message among those that an actor has yet to answer. If it is dropped before the answer, the caller has given up,
 /// and the message may still take memory in the mailbox.
-pub(crate) struct MailboxSeat {
+pub(crate) struct MailboxPermit {
     offered: Arc<Offered>,
     is_unanswered: bool,
 }
 
-impl MailboxSeat {
-    /// Gives the seat back, because the actor has answered. It had then taken all earlier messages out of its mailbox.
+impl MailboxPermit {
+    /// Gives the permit back, because the actor has answered. It had then taken all earlier messages out of its mailbox.
     pub(crate) fn answered(mut self) {
         self.is_unanswered = false;
         self.offered.abandoned.store(0, Ordering::Relaxed);
     }
 
-    /// Gives the seat back, because the message was not sent to the actor.
+    /// Gives the permit back, because the message was not sent to the actor.
     pub(crate) fn refused(mut self) {
         self.is_unanswered = false;
     }
 }
 
-impl Drop for MailboxSeat {
+impl Drop for MailboxPermit {
     fn drop(&mut self) {
         self.offered.under_way.fetch_sub(1, Ordering::Relaxed);
         if self.is_unanswered {

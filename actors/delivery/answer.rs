@@ -141,7 +141,7 @@ impl Wake for Unanswered {
     fn wake(self: Arc<Unanswered>) {
         let Some((begun, answer)) = self.take_if_answered() else { return };
         if answer.is_some() {
-            begun.to.actor.inlet().note_home();
+            begun.to.actor.inlet().note_thread();
         }
         if let Some(task) = begun.end(answer) {
             task.wake();

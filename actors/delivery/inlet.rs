@@ -24,30 +24,30 @@ use crate::{
 #[derive(Debug, Default)]
 pub(crate) struct Inlet {
     /// An actor wakes whatever waits for its answer, and it does so on its own thread.
-    home: OnceLock<Thread>,
+    thread: OnceLock<Thread>,
     /// Whether the actor has answered before its sender went on. That shows another thread, but not which.
     has_preempted: AtomicBool,
-    /// How many parts of batches wait for it in a queue, and whether that is the queue of its home rather than the node's.
+    /// How many parts of batches wait for it in a queue, and whether that is the queue of its thread rather than the node's.
     waiting: AtomicUsize,
-    waits_at_home: AtomicBool,
+    waits_on_own_thread: AtomicBool,
     /// The memory of its unattended letters.
     pub(super) unattended_bytes: AtomicUsize,
 }
 
 impl Inlet {
     /// Returns the actor's thread, once an answer has shown it.
-    pub(crate) fn home(&self) -> Option<&Thread> {
-        self.home.get()
+    pub(crate) fn thread(&self) -> Option<&Thread> {
+        self.thread.get()
     }
 
     /// Returns whether the actor is known to run on another thread than this one.
     pub(super) fn is_away_from(&self, thread: ThreadName) -> bool {
-        self.home().map_or_else(|| self.has_preempted.load(Ordering::Relaxed), |home| home.name != thread)
+        self.thread().map_or_else(|| self.has_preempted.load(Ordering::Relaxed), |own| own.name != thread)
     }
 
     /// Notes that the actor answers on the thread that calls this.
-    pub(super) fn note_home(&self) {
-        self.home.get_or_init(Thread::current);
+    pub(super) fn note_thread(&self) {
+        self.thread.get_or_init(Thread::current);
     }
 
     pub(super) fn note_preemption(&self) {
@@ -59,14 +59,14 @@ impl Inlet {
         self.waiting.load(Ordering::Acquire) > 0
     }
 
-    /// Returns whether those wait in the queue of its home.
-    pub(super) fn waits_at_home(&self) -> bool {
-        self.waits_at_home.load(Ordering::Relaxed)
+    /// Returns whether those wait in the queue of its thread.
+    pub(super) fn waits_on_own_thread(&self) -> bool {
+        self.waits_on_own_thread.load(Ordering::Relaxed)
     }
 
     /// Counts a part of a batch that joins a queue. Only the node's thread does that.
-    pub(super) fn join_queue(&self, is_of_home: bool) {
-        self.waits_at_home.store(is_of_home, Ordering::Relaxed);
+    pub(super) fn join_queue(&self, is_of_own_thread: bool) {
+        self.waits_on_own_thread.store(is_of_own_thread, Ordering::Relaxed);
         self.waiting.fetch_add(1, Ordering::Release);
     }
 

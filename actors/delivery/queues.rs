@@ -120,9 +120,9 @@ impl Queues {
     /// Returns the queue that an actor's next messages join, or `None` if the node's thread may as well deliver them at once.
     pub(super) fn queue_worth_joining(self: &Arc<Queues>, inlet: &Inlet) -> Option<Arc<ThreadQueue>> {
         if !inlet.has_waiting() {
-            return self.of_thread(inlet.home()?).filter(|queue| queue.is_served());
+            return self.of_thread(inlet.thread()?).filter(|queue| queue.is_served());
         }
-        if inlet.waits_at_home() { self.of_thread(inlet.home()?) } else { Some(self.of_node.clone()) }
+        if inlet.waits_on_own_thread() { self.of_thread(inlet.thread()?) } else { Some(self.of_node.clone()) }
     }
 
     /// Returns whether an actor is known to run on another thread than the node's.
@@ -139,7 +139,7 @@ impl Queues {
 
     /// Adds a batch that keeps its own order, from any thread. If the thread of its actor is unknown, it goes to the `presumed` one.
     pub(crate) fn add_stream(self: &Arc<Queues>, inlet: &Inlet, presumed: &Thread, batch: Box<dyn Batch>) {
-        let queue = match inlet.home() {
+        let queue = match inlet.thread() {
             Some(_) => Some(self.queue_for(inlet)),
             None => self.of_thread(presumed).filter(|queue| !queue.has_lost_thread()),
         };

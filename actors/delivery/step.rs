@@ -144,7 +144,7 @@ impl Step<'_> {
         if self.count == 0 && self.notes_first {
             self.first = Some((to.actor.clone(), to.method));
         }
-        let is_at_home = to.actor.inlet().home().is_some_and(|home| self.role == Role::Loop(home.name));
+        let is_on_actor_thread = to.actor.inlet().thread().is_some_and(|thread| self.role == Role::Loop(thread.name));
         let start = self.deferred.expected.len();
         while self.has_room()
             && let Some(note) = notes.next()
@@ -152,7 +152,7 @@ impl Step<'_> {
             self.count += 1;
             // the code that reads a message is the application's, and may panic
             match catch_unwind(AssertUnwindSafe(|| send(note))).unwrap_or_else(|_| Err(crashed(&to.name()))) {
-                Ok(handling) if is_at_home => self.deferred.expected.push(Expected { handling, note }),
+                Ok(handling) if is_on_actor_thread => self.deferred.expected.push(Expected { handling, note }),
                 Ok(handling) => self.wake(Begun { handling, note, to: to.clone() }.leave_to_answer()),
                 Err(why) => self.wake(to.end(note, Err(why))),
             }

@@ -73,16 +73,16 @@ impl UnattendedLetters {
         let mut last: Option<(ThreadName, usize)> = None;
         for part in std::mem::take(&mut self.parts) {
             let inlet = part.actor.inlet();
-            let home = match inlet.home() {
-                Some(home) if !inlet.has_waiting() => Some(home.name),
+            let thread = match inlet.thread() {
+                Some(thread) if !inlet.has_waiting() => Some(thread.name),
                 _ => None,
             };
             let index = match last {
-                Some((thread, index)) if home == Some(thread) => index,
+                Some((last_thread, index)) if thread == Some(last_thread) => index,
                 _ => share_of(&mut shares, queues.queue_for(inlet)),
             };
-            if let Some(home) = home {
-                last = Some((home, index));
+            if let Some(thread) = thread {
+                last = Some((thread, index));
             }
             inlet.join_queue(!shares[index].queue.is_of_node);
             shares[index].parts.push_back(part);
@@ -100,8 +100,8 @@ impl UnattendedLetters {
         let completion = self.completion(queues);
         let parts = VecDeque::from(std::mem::take(&mut self.parts));
         for part in &parts {
-            let is_of_home = false;
-            part.actor.inlet().join_queue(is_of_home);
+            let is_of_own_thread = false;
+            part.actor.inlet().join_queue(is_of_own_thread);
         }
         let weak = Arc::downgrade(&completion);
         queues.begin_now(&mut self.batch(parts, completion));

@@ -61,7 +61,7 @@ use crate::{
         budgets::Budgets,
         limiter::{Permit, client_of},
     },
-    persistence::backlog::Receipt,
+    persistence::backlog::BacklogEntry,
     request::letters::LetterSet,
     runtime::{
         task::spawn,
@@ -157,9 +157,9 @@ pub(crate) struct Accepted {
     arrived: Instant,
     /// When it was added to its line.
     added_at: Duration,
-    /// Its part of the inbox, or of the memory for rumors that wait for their service once it `is_set_aside`.
+    /// Its part of the inbox, or of the memory for rumors that wait for their service once it `is_unrouted`.
     room: RefCell<Vec<Permit>>,
-    is_set_aside: Cell<bool>,
+    is_unrouted: Cell<bool>,
     /// Held beside its part of the inbox, if it has come before a drain.
     work: Cell<Option<WorkToken>>,
     /// A singleton waits for this before it hands over.
@@ -213,7 +213,7 @@ impl Accepted {
             arrived: Instant::now(),
             added_at: Duration::ZERO,
             room: Default::default(),
-            is_set_aside: Default::default(),
+            is_unrouted: Default::default(),
             work: Default::default(),
             work_of_actor: None,
             return_path: None,
@@ -233,9 +233,9 @@ impl Accepted {
         (self.sender, self.rumor_of.as_ref().map(|source| source.gid.clone()), self.call.service.clone())
     }
 
-    fn set_aside(&self, room: Permit) {
+    fn mark_unrouted(&self, room: Permit) {
         self.room.replace(vec![room]);
-        self.is_set_aside.set(true);
+        self.is_unrouted.set(true);
         self.work.take();
     }
 
@@ -265,7 +265,7 @@ struct InboxItem {
     /// The permits that it has got with its turn.
     permits: Vec<Permit>,
     /// Set for a rumor on a node with a folder for its state.
-    receipt: Option<Rc<Receipt>>,
+    backlog_entry: Option<Rc<BacklogEntry>>,
     /// Set if its service was missing when it came.
     wait: Option<ServiceWait>,
     /// Called once, with whichever comes first: the method is missing, a call has its result, or letters are with their actor.
@@ -277,7 +277,7 @@ struct InboxItem {
 impl InboxItem {
     /// Returns the index of its first message that has not begun.
     fn first_not_begun(&self) -> usize {
-        self.receipt.as_ref().map_or(0, |receipt| receipt.begun())
+        self.backlog_entry.as_ref().map_or(0, |backlog_entry| backlog_entry.begun())
     }
 
     fn release(&mut self) {
@@ -364,7 +364,7 @@ impl Inbox {
     pub(crate) fn add(
         self: &Rc<Inbox>,
         mut message: Accepted,
-        receipt: Option<Rc<Receipt>>,
+        backlog_entry: Option<Rc<BacklogEntry>>,
         outcome: impl FnOnce(Reply) + 'static,
     ) {
         message.added_at = self.pipeline.state.now();
@@ -382,7 +382,7 @@ impl Inbox {
         let mut queued = InboxItem {
             message: Rc::new(message),
             permits,
-            receipt,
+            backlog_entry,
             wait: None,
             outcome: Some(Box::new(outcome)),
             admission: None,
@@ -406,7 +406,7 @@ impl Inbox {
             waiting
         });
         if waiting.absence.get().is_some() && queued.message.rumor_of.is_some() {
-            self.set_all_aside([queued.message.clone()]);
+            self.mark_all_unrouted([queued.message.clone()]);
         }
         waiting.queue.push_back(queued);
     }
@@ -431,7 +431,7 @@ impl Inbox {
                 }
             }
             // a rumor that may wait on, for a program or for a service that is down, is stored only for its own attempt
-            if first.receipt.is_none() || absence.get().is_some() || self.program_of(&first.message).is_some() {
+            if first.backlog_entry.is_none() || absence.get().is_some() || self.program_of(&first.message).is_some() {
                 self.hand_over(first, &mut pace, &absence).await;
                 continue;
             }
@@ -447,7 +447,7 @@ impl Inbox {
                 self.note_begun(&queued);
                 ready.push(queued);
             }
-            join_all(ready.iter().filter_map(|queued| queued.receipt.as_deref()).map(Receipt::store)).await;
+            join_all(ready.iter().filter_map(|queued| queued.backlog_entry.as_deref()).map(BacklogEntry::store)).await;
             let began = Instant::now();
             for queued in ready {
                 self.hand_over(queued, &mut pace, &absence).await;

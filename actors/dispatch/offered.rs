@@ -47,15 +47,15 @@ impl<W: Deref<Target = NodeWiring>> OfferedService<W> {
         packed: Option<Packed>,
         convert: fn(Written) -> T,
     ) -> Response<T> {
-        let seat = match self.offered.enter(request.is_one_way) {
-            Ok(seat) => seat,
+        let permit = match self.offered.enter(request.is_one_way) {
+            Ok(permit) => permit,
             Err(why) => return Response::Now(Err(why)),
         };
         let outcome = deliver_call(&self.wiring.queues, self.offered.clone(), method, request, packed);
         Response::Later(Box::pin(outcome.map(move |outcome| {
             match &outcome {
-                Err(why) if why.performed() == Performed::No => seat.refused(),
-                _ => seat.answered(),
+                Err(why) if why.performed() == Performed::No => permit.refused(),
+                _ => permit.answered(),
             }
             outcome.map(convert)
         })))

@@ -139,7 +139,7 @@ impl RumorBacklog {
         id: Id<Nid>,
         message: Shared,
         left: Option<(u64, usize)>,
-    ) -> Rc<Receipt> {
+    ) -> Rc<BacklogEntry> {
         let (number, begun) = left.unwrap_or_else(|| (self.next_number(), 0));
         let (name, _, count) = message.calls();
         let service = self.services.borrow_mut().entry(name.into()).or_default().clone();
@@ -162,7 +162,7 @@ impl RumorBacklog {
             refused: RefCell::default(),
         });
         self.waiting.borrow_mut().insert(number, waiting.clone());
-        Rc::new(Receipt { backlog: self.clone(), waiting, service })
+        Rc::new(BacklogEntry { backlog: self.clone(), waiting, service })
     }
 
     /// Takes the steps since the last call.
@@ -253,13 +253,13 @@ impl RumorBacklog {
 }
 
 /// A rumor in the backlog. Dropping it gives up the messages that have not begun, unless the node stops.
-pub(crate) struct Receipt {
+pub(crate) struct BacklogEntry {
     backlog: Rc<RumorBacklog>,
     waiting: Rc<BacklogRumor>,
     service: Rc<ServiceBacklog>,
 }
 
-impl Receipt {
+impl BacklogEntry {
     /// Returns how many of the rumor's messages have begun.
     pub(crate) fn begun(&self) -> usize {
         self.waiting.begun.get()
@@ -271,7 +271,7 @@ impl Receipt {
 
     /// Stores that the rumor is being run, unless the node begins no more.
     pub(crate) async fn store(&self) {
-        let Receipt { backlog, waiting, .. } = self;
+        let BacklogEntry { backlog, waiting, .. } = self;
         if backlog.saving.is_closed() || waiting.is_stored_at_risk() {
             return;
         }
@@ -306,7 +306,7 @@ impl Receipt {
     ///
     /// # Errors
     /// [`Stopping`](chinwag_protocol::call::ErrorKind::Stopping) if they are left to the next process.
-    pub(crate) async fn begin(self: &Rc<Receipt>, most: usize) -> Result<Vec<RunningMessage>, CallError> {
+    pub(crate) async fn begin(self: &Rc<BacklogEntry>, most: usize) -> Result<Vec<RunningMessage>, CallError> {
         let ServiceBacklog { intake, turn, freed } = &*self.service;
         let saving = &self.backlog.saving;
         let _turn = turn.lock().await;
@@ -321,15 +321,15 @@ impl Receipt {
         self.waiting.begun.set(self.begun() + count);
         let begin = |_| {
             intake.borrow_mut().begun();
-            RunningMessage { receipt: self.clone(), began, is_left: Cell::new(false) }
+            RunningMessage { backlog_entry: self.clone(), began, is_left: Cell::new(false) }
         };
         Ok((0..count).map(begin).collect())
     }
 }
 
-impl Drop for Receipt {
+impl Drop for BacklogEntry {
     fn drop(&mut self) {
-        let Receipt { backlog, waiting, service } = self;
+        let BacklogEntry { backlog, waiting, service } = self;
         let first = waiting.first_to_leave();
         if !backlog.saving.is_closed() || first >= waiting.count {
             backlog.waiting.borrow_mut().remove(&waiting.number);
@@ -352,7 +352,7 @@ impl Drop for Receipt {
 
 /// A message that its service has and has not finished.
 pub(crate) struct RunningMessage {
-    receipt: Rc<Receipt>,
+    backlog_entry: Rc<BacklogEntry>,
     began: Instant,
     /// Whether it is left to the next process.
     is_left: Cell<bool>,
@@ -361,7 +361,7 @@ pub(crate) struct RunningMessage {
 impl RunningMessage {
     /// Notes that its service has refused this message, which has that index, for a reason that can pass.
     pub(crate) fn note_refusal(&self, index: usize) {
-        self.receipt.waiting.refused.borrow_mut().insert(index);
+        self.backlog_entry.waiting.refused.borrow_mut().insert(index);
     }
 
     /// Leaves a message that was refused to the next process if the node stops.
@@ -369,12 +369,12 @@ impl RunningMessage {
     /// # Errors
     /// [`Stopping`](chinwag_protocol::call::ErrorKind::Stopping) if it is left.
     pub(crate) fn leave_if_stopping(&self) -> Result<(), CallError> {
-        self.receipt.check_open().inspect_err(|_| self.is_left.set(true))
+        self.backlog_entry.check_open().inspect_err(|_| self.is_left.set(true))
     }
 
     /// Makes all messages safe from a crash that were stored as being run by this one's service, and wait because that is down.
     pub(crate) fn wait_safely(&self) {
-        let Receipt { backlog, waiting, .. } = &*self.receipt;
+        let BacklogEntry { backlog, waiting, .. } = &*self.backlog_entry;
         let (service, ..) = waiting.message.calls();
         let mut has_changed = false;
         for rumor in backlog.waiting.borrow().values() {
@@ -392,15 +392,15 @@ impl RunningMessage {
     /// # Errors
     /// As in [`leave_if_stopping`](Self::leave_if_stopping).
     pub(crate) async fn resume(&self, index: usize) -> Result<(), CallError> {
-        self.receipt.store_until_at_risk().await.inspect_err(|_| self.is_left.set(true))?;
-        self.receipt.waiting.refused.borrow_mut().remove(&index);
+        self.backlog_entry.store_until_at_risk().await.inspect_err(|_| self.is_left.set(true))?;
+        self.backlog_entry.waiting.refused.borrow_mut().remove(&index);
         Ok(())
     }
 }
 
 impl Drop for RunningMessage {
     fn drop(&mut self) {
-        let Receipt { backlog, service, waiting } = &*self.receipt;
+        let BacklogEntry { backlog, service, waiting } = &*self.backlog_entry;
         let others_wait = waiting.rest() > 0 || service.turn.try_lock().is_err();
         service.intake.borrow_mut().ended(backlog.saving.clock.since(self.began), others_wait);
         service.freed.notify_waiters();

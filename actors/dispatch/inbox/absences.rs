@@ -47,7 +47,7 @@ impl Inbox {
         let longest = if is_for_offer { source.retained_age.max(SERVICE_WAIT) } else { SERVICE_WAIT };
         queued.wait = Some(ServiceWait { longest, is_for_offer });
         match state.budgets.unrouted.take(client_of(Client::NODE, &message.call.service), TASK_BYTES + message.bytes) {
-            Ok(permit) => message.set_aside(permit),
+            Ok(permit) => message.mark_unrouted(permit),
             // A node that has just started gets all that it has missed at once. These rumors wait in their origin's share of the
             // inbox, which slows that origin. The node's own rumors do not, so that it never slows itself.
             Err(_) if state.now() < SERVICE_WAIT && message.origin != Client::NODE => {
@@ -151,12 +151,12 @@ impl Inbox {
     }
 
     /// Takes rumors whose actor is gone out of their origin's share, so that its rumors for other actors go on.
-    pub(super) fn set_all_aside(&self, messages: impl IntoIterator<Item = Rc<Accepted>>) {
+    pub(super) fn mark_all_unrouted(&self, messages: impl IntoIterator<Item = Rc<Accepted>>) {
         let unrouted = &self.pipeline.state.budgets.unrouted;
         // they were accepted, so they may exceed that bound once
         if unrouted.fill().share() < 1.0 {
-            for message in messages.into_iter().filter(|message| !message.is_set_aside.get()) {
-                message.set_aside(unrouted.charge(client_of(Client::NODE, &message.call.service), message.bytes));
+            for message in messages.into_iter().filter(|message| !message.is_unrouted.get()) {
+                message.mark_unrouted(unrouted.charge(client_of(Client::NODE, &message.call.service), message.bytes));
             }
         }
     }

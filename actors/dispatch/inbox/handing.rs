@@ -25,7 +25,7 @@ use super::{Absence, Accepted, Inbox, InboxItem};
 use crate::{
     cluster::providers::is_unnamed,
     delivery::Pace,
-    persistence::backlog::{Receipt, RunningMessage},
+    persistence::backlog::{BacklogEntry, RunningMessage},
     request::{
         Request, Source,
         letters::{EndedMessages, Letters, Outcomes},
@@ -95,8 +95,8 @@ impl Inbox {
         let mut unfinished = None::<FuturesUnordered<_>>;
         let mut alike = queued.first_not_begun()..queued.first_not_begun();
         let mut last = value(Value::Null);
-        // A rumor with a receipt needs room at its service first, so it cannot be left to the queue of its actor's thread.
-        let may_join_queue = queued.receipt.is_none();
+        // A rumor in the backlog needs room at its service first, so it cannot be left to the queue of its actor's thread.
+        let may_join_queue = queued.backlog_entry.is_none();
         while alike.start < message.count() {
             if alike.is_empty() {
                 alike = message.alike(alike.start);
@@ -104,8 +104,8 @@ impl Inbox {
             let first = alike.start;
             let mut count = alike.len().min(pace.at_once);
             let mut running = Vec::new();
-            if let Some(receipt) = queued.receipt.clone() {
-                match begin_when_room(&receipt, count, &mut unfinished).await {
+            if let Some(backlog_entry) = queued.backlog_entry.clone() {
+                match begin_when_room(&backlog_entry, count, &mut unfinished).await {
                     Ok(begun) => {
                         count = begun.len();
                         running = begun;
@@ -237,7 +237,7 @@ impl Inbox {
         Started { message: message.clone(), began, outcomes, meter, running: Vec::new() }
     }
 
-    /// Puts one message into the pipeline, and waits for its end. A drain waits for that, even if the message has been set aside.
+    /// Puts one message into the pipeline, and waits for its end. A drain waits for that, even if the message is marked as unrouted.
     pub(super) async fn attempt(&self, message: &Rc<Accepted>, index: usize) -> Reply {
         let _work = self.pipeline.caller.wiring().stage.residents.work.begin();
         let mut started = self.start(message, index..index + 1, None);
@@ -305,8 +305,8 @@ impl Inbox {
                     false
                 }
             };
-            if should_retry && absence.get().is_some() && message.rumor_of.is_some() && !message.is_set_aside.get() {
-                self.set_all_aside(self.messages_of(&message.line()));
+            if should_retry && absence.get().is_some() && message.rumor_of.is_some() && !message.is_unrouted.get() {
+                self.mark_all_unrouted(self.messages_of(&message.line()));
             }
             // the messages of a batch would otherwise pause one after the other, although their actor is back
             let has_paused_already = is_outdated && retries == Retries::InTurn;
@@ -361,7 +361,7 @@ impl Inbox {
 
 /// Begins up to `count` messages of a rumor once their service has room. Meanwhile it polls the `unfinished` ones, whose end makes room.
 async fn begin_when_room<F: Future>(
-    receipt: &Rc<Receipt>,
+    backlog_entry: &Rc<BacklogEntry>,
     count: usize,
     unfinished: &mut Option<FuturesUnordered<F>>,
 ) -> Result<Vec<RunningMessage>, CallError> {
@@ -371,7 +371,7 @@ async fn begin_when_room<F: Future>(
         }
         pending().await
     };
-    let (begun, _) = select(pin!(receipt.begin(count)), pin!(finish_earlier)).await.factor_first();
+    let (begun, _) = select(pin!(backlog_entry.begin(count)), pin!(finish_earlier)).await.factor_first();
     begun
 }
 

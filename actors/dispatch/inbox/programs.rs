@@ -41,8 +41,8 @@ impl Inbox {
         let _turn = program.turn.lock().await;
         let mut last = value(Value::Null);
         for index in queued.first_not_begun()..message.count() {
-            let running = match &queued.receipt {
-                Some(receipt) => receipt.begin(1).await.map(|mut begun| begun.pop()),
+            let running = match &queued.backlog_entry {
+                Some(backlog_entry) => backlog_entry.begin(1).await.map(|mut begun| begun.pop()),
                 None => Ok(None),
             };
             let running = match running {

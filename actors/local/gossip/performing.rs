@@ -84,8 +84,8 @@ impl Gossip {
         if backlog.is_none() && self.inbox.hand_over_if_lone(&accepted) {
             return report_outcome(outcome, value(Value::Null));
         }
-        let receipt = backlog.map(|backlog| backlog.accept(gid, id, message, None));
-        self.inbox.add(accepted, receipt, |reply| report_outcome(outcome, reply));
+        let backlog_entry = backlog.map(|backlog| backlog.accept(gid, id, message, None));
+        self.inbox.add(accepted, backlog_entry, |reply| report_outcome(outcome, reply));
     }
 
     /// Returns the backlog that stores a rumor with this call, if any.
@@ -114,8 +114,8 @@ impl Gossip {
         } else {
             let backlog = self.backlog_for(&call);
             let accepted = accepted(Client::NODE, source(gid, &id, group.retained_age()), message, call, letters);
-            let receipt = backlog.map(|backlog| backlog.accept(gid, id, message.clone(), None));
-            self.inbox.add(accepted, receipt, |reply| report_outcome(outcome, reply));
+            let backlog_entry = backlog.map(|backlog| backlog.accept(gid, id, message.clone(), None));
+            self.inbox.add(accepted, backlog_entry, |reply| report_outcome(outcome, reply));
         }
         receiver
     }
@@ -128,10 +128,10 @@ impl Gossip {
         let retained = self.shared.groups.borrow().get(gid).map(|group| group.retained_age());
         let source = source(gid, &id, retained.unwrap_or(self.state.settings.retained_age));
         let rights = if origin == Client::NODE { Rights::ALL } else { self.state.settings.rumors };
-        let receipt = backlog.accept(gid, id, message.clone(), Some(left));
+        let backlog_entry = backlog.accept(gid, id, message.clone(), Some(left));
         match to_call(&message, rights) {
             Ok((call, letters)) => {
-                self.inbox.add(accepted(origin, source, &message, call, letters), Some(receipt), drop);
+                self.inbox.add(accepted(origin, source, &message, call, letters), Some(backlog_entry), drop);
             }
             Err(why) => self.refuse(&message, why, None),
         }

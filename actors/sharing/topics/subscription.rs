@@ -372,7 +372,7 @@ impl Batch for SubscriberTurn {
             Some(source) => reading(&subscriber.place.caller, || subscriber.forward(source, step)),
             None => Halt::Ended,
         };
-        let is_misplaced = subscriber.inlet.home().zip(step.thread()).is_some_and(|(home, here)| home.name != here);
+        let is_misplaced = subscriber.inlet.thread().zip(step.thread()).is_some_and(|(own, here)| own.name != here);
         match halt {
             Halt::NextStep if is_misplaced => subscriber.wake_by_ref(),
             Halt::NextStep if !subscriber.is_queued.swap(true, Ordering::AcqRel) => {
