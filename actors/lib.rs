@@ -110,7 +110,7 @@ pub use crate::{
     node::environment,
     platform::{durable, launcher, transport},
     request::{script, stub},
-    runtime::{backoff, clock, guest, task, time_limit, watch, work},
+    runtime::{application, backoff, clock, task, time_limit, watch, work},
     sharing::values::backup::check_record,
     telemetry::{meters, metrics},
 };

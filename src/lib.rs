@@ -169,11 +169,11 @@ mod config;
 #[cfg(feature = "dashboard")]
 mod dashboard_mode;
 mod data;
+mod embedded;
 mod ending;
 mod engine;
 mod faults;
 mod files;
-mod guest;
 #[cfg(windows)]
 mod handles;
 mod heap;
@@ -336,8 +336,8 @@ pub use config::{Config, ConfigError};
 #[cfg(feature = "dashboard")]
 pub use dashboard_mode::DashboardMode;
 pub use data::DataError;
+pub use embedded::WorkerNode;
 pub use engine::init;
-pub use guest::WorkerNode;
 pub use http::{HttpTransport, RemoteEvents, hosted::watch_client};
 pub use keys::{SecretError, SecretsConfig};
 pub use launcher::ChildExit;

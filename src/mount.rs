@@ -28,7 +28,7 @@ use tokio::{runtime::Handle, sync::watch, time::timeout};
 
 use crate::{
     http::{
-        hosted::{self, Guest, LastMounted},
+        hosted::{self, LastMounted, MountPoint},
         kept::{Connection, Report},
         served::Served,
         socket::SocketOf,
@@ -47,7 +47,7 @@ pub(crate) struct Mount(Arc<MountState>);
 
 struct MountState {
     state: Arc<ServerState>,
-    guest: Guest,
+    mount_point: MountPoint,
     node: OnceLock<NodeHandle>,
     /// What starts the node on the first worker, unless the node has been started.
     plan: Mutex<Option<Plan>>,
@@ -75,11 +75,11 @@ impl Drop for Worker {
 
 impl Mount {
     /// The place of a node that has yet to be started.
-    pub(crate) fn new(state: Arc<ServerState>, guest: Guest, served: watch::Sender<bool>) -> Mount {
+    pub(crate) fn new(state: Arc<ServerState>, mount_point: MountPoint, served: watch::Sender<bool>) -> Mount {
         let node = OnceLock::new();
         let plan = Mutex::default();
         let workers = watch::Sender::new(0);
-        Mount(Arc::new(MountState { state, guest, node, plan, workers, served }))
+        Mount(Arc::new(MountState { state, mount_point, node, plan, workers, served }))
     }
 
     /// What the requests of the node share.
@@ -124,8 +124,8 @@ impl Mount {
         config.app_data(web::Data::new(node.clone())).app_data(LastMounted(node.addr().clone(), self.0.state.clone()));
         let held = Box::new(Worker::new(self));
         let served = Served { crossing: Crossing::new(&node), node, state: self.0.state.clone(), _held: held };
-        let service = hosted::service(served, self.0.guest.clone());
-        match self.0.guest.prefix.as_str() {
+        let service = hosted::service(served, self.0.mount_point.clone());
+        match self.0.mount_point.prefix.as_str() {
             "" => {
                 let of_members = web::scope("/local").guard(hosted::of_members(self.0.state.clone()));
                 config.service(of_members.default_service(service.clone())).default_service(service)
@@ -144,7 +144,7 @@ impl Mount {
                 runtime.spawn(async move { node.probe_closed(peer).await });
             }
         }));
-        let tls = self.0.guest.tls.clone();
+        let tls = self.0.mount_point.tls.clone();
         move |connection: &dyn Any, data: &mut Extensions| {
             // the answers of a link must not wait for each other; a socket that has failed says so when it is read
             let socket = connection.downcast_ref::<TcpStream>().or_else(|| tls.as_ref()?.socket_of_any(connection));

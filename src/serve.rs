@@ -47,7 +47,7 @@ use crate::{
     http::{
         gate::{Entry, Gate},
         health,
-        hosted::Guest,
+        hosted::MountPoint,
         hosts::Hosts,
         kept::Report,
         listen::listen,
@@ -266,8 +266,8 @@ pub(crate) async fn start(mut setup: Setup) -> Result<Node, StartError> {
         server: state.clone(),
         store,
     };
-    let guest = Guest { prefix: String::new(), open: config.is_open(), tls: tls.clone() };
-    let mount = Mount::new(state.clone(), guest, watch::Sender::new(false));
+    let mount_point = MountPoint { prefix: String::new(), open: config.is_open(), tls: tls.clone() };
+    let mount = Mount::new(state.clone(), mount_point, watch::Sender::new(false));
     let server = serve(listener, tls, state.clone(), Start { plan, ready, closed }, report).map_err(bind)?;
     let http = Listening { server, port };
     let (gone, going) = watch::channel(false);

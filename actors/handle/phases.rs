@@ -12,7 +12,7 @@ use futures_util::future::{BoxFuture, LocalBoxFuture};
 use super::NodeHandle;
 use crate::{
     lifecycle::Part,
-    runtime::guest,
+    runtime::application,
     wiring::messages::{AddPart, Advance},
 };
 
@@ -126,7 +126,7 @@ impl NodeHandle {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn spawn_task(&self, task: impl Future<Output = ()> + Send + 'static) -> Result<(), CallError> {
-        self.spawn_marked(Box::pin(task), guest::future)
+        self.spawn_marked(Box::pin(task), application::future)
     }
 
     /// Runs a task that callers wait for on the node's thread. The simulator drops it when it kills the node, which ends their wait.

@@ -6,7 +6,7 @@ use chinwag_protocol::{call::CallError, value::Text};
 use futures_util::future::LocalBoxFuture;
 
 use super::report::PartReport;
-use crate::runtime::{guest, last_words::as_last_words};
+use crate::runtime::{application, last_words::as_last_words};
 
 /// Something that holds state on a node. The node is ready only when each part has caught up, and a drain waits until each has handed over.
 /// Gossip, topics and shared values are parts, and [`NodeHandle::add_part`](crate::handle::NodeHandle::add_part) adds one of yours.
@@ -106,20 +106,20 @@ pub(crate) trait AnyPart {
     fn report(&self) -> PartReport;
 }
 
-/// A part of the application, which is [marked](guest) as such.
-pub(crate) struct GuestPart(pub Rc<dyn AnyPart>);
+/// A part of the application, which is [marked](application) as such.
+pub(crate) struct ApplicationPart(pub Rc<dyn AnyPart>);
 
-impl AnyPart for GuestPart {
+impl AnyPart for ApplicationPart {
     fn catch_up<'a>(&'a self, progress: &'a Progress) -> LocalBoxFuture<'a, ()> {
         let part = self.0.clone();
         let progress = progress.share();
-        guest::future(Box::pin(async move { part.catch_up(&progress).await }))
+        application::future(Box::pin(async move { part.catch_up(&progress).await }))
     }
 
     fn hand_over<'a>(&'a self, progress: &'a Progress) -> LocalBoxFuture<'a, Result<(), CallError>> {
         let part = self.0.clone();
         let progress = progress.share();
-        guest::future(Box::pin(async move { as_last_words(part.hand_over(&progress)).await }))
+        application::future(Box::pin(async move { as_last_words(part.hand_over(&progress)).await }))
     }
 
     fn report(&self) -> PartReport {
@@ -127,9 +127,9 @@ impl AnyPart for GuestPart {
     }
 }
 
-impl Drop for GuestPart {
+impl Drop for ApplicationPart {
     fn drop(&mut self) {
-        guest::discard(self.0.clone());
+        application::discard(self.0.clone());
     }
 }
 

@@ -72,9 +72,9 @@ use crate::{
     placement::{keys::plain_calls::call_key_or_member, singletons::part::SingletonsPart, state::Placement},
     request::{Invoke, Request, Response},
     runtime::{
+        application,
         clock::{Uptime, WallClock},
         extensions::Extensions,
-        guest,
         owner::{Owner, Published},
         random::SharedRandom,
         supervise::{Deliver as _, StartOnDemand, Supervised},
@@ -442,7 +442,7 @@ pub fn start(environment: Environment) -> NodeHandle {
         }
     }
     for NewPart { name, make } in environment.parts {
-        if let Err(why) = phases.add(name, guest::run(|| make(node.clone()))) {
+        if let Err(why) = phases.add(name, application::run(|| make(node.clone()))) {
             log::error!(target: "chinwag::node", cause:% = why; "this node starts without a part: {why}");
         }
     }

@@ -25,7 +25,7 @@ use super::draining::{self, Acknowledged};
 use crate::{
     lifecycle::{
         Progress,
-        part::{AnyPart, GuestPart, Parts},
+        part::{AnyPart, ApplicationPart, Parts},
     },
     placement::keys::KEYS_PART_PREFIX,
     request::{Invoke, Request, Response},
@@ -111,7 +111,7 @@ impl Phases {
         if self.wiring.stage.borrow().has_part(&name) {
             return Err(CallError::new(ErrorKind::Reserved, format!("this node already has a part named {name:?}")));
         }
-        self.parts.borrow_mut().push((name.clone(), Rc::new(GuestPart(part))));
+        self.parts.borrow_mut().push((name.clone(), Rc::new(ApplicationPart(part))));
         self.give(Input::Add(name));
         Ok(())
     }

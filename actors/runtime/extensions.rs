@@ -36,6 +36,6 @@ impl Extensions {
 
     pub(crate) fn close(&self) {
         let values = self.0.lock().take();
-        super::guest::discard(values);
+        super::application::discard(values);
     }
 }

@@ -1,5 +1,6 @@
 //! What actors need of their runtime: a clock, random numbers, time limits, tasks, mailboxes and supervision.
 
+pub mod application;
 pub mod backoff;
 pub mod clock;
 pub(crate) mod departure;
@@ -7,7 +8,6 @@ pub(crate) mod eager;
 pub(crate) mod errors;
 pub(crate) mod extensions;
 pub(crate) mod forwarding;
-pub mod guest;
 pub(crate) mod hedge;
 pub(crate) mod instance;
 pub(crate) mod last_words;

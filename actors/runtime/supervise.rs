@@ -42,9 +42,9 @@ use tokio::{
 };
 
 use super::{
+    application,
     backoff::Backoff,
     errors::crashed,
-    guest,
     instance::{ActorInstance, InstanceEnd, LastLook},
     last_words::with_last_words,
     lasting_mailbox::LastingMailbox,
@@ -305,7 +305,7 @@ impl<A: Actor<Context = Context<A>>> Supervised<A> {
         let resident = observer.map(|observer| Resident::new(observer.residents.clone(), observer.dismissal.clone()));
         let is_offered = resident.is_some();
         let supervising = Box::pin(self.clone().supervise(Box::new(make), LastingMailbox::new(mailbox, resident)));
-        let running = spawn_boxed(if is_offered { guest::future(supervising) } else { supervising });
+        let running = spawn_boxed(if is_offered { application::future(supervising) } else { supervising });
         // this cannot fail: only the node's thread asks for actors to start
         let _ = self.0.instance.set(Mutex::new(LiveActor {
             addr,

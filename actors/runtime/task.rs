@@ -18,7 +18,7 @@ pub fn spawn(task: impl Future<Output = ()> + 'static) -> JoinHandle<()> {
 }
 
 pub(crate) fn spawn_boxed(task: Pin<Box<dyn Future<Output = ()>>>) -> JoinHandle<()> {
-    match super::guest::current() {
+    match super::application::current() {
         Some(process) => process.spawn_task(task),
         None => actix::spawn(task),
     }

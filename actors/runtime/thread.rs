@@ -5,7 +5,7 @@ use std::thread::{self, ThreadId};
 use actix::{Arbiter, ArbiterHandle};
 use futures_util::future::BoxFuture;
 
-use super::guest;
+use super::application;
 
 /// What tells one thread from another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -25,7 +25,7 @@ pub(crate) struct Thread {
 impl Thread {
     /// Returns the thread that runs this code.
     pub(crate) fn current() -> Thread {
-        if guest::current().is_some_and(|process| process.is_on_thread()) {
+        if application::current().is_some_and(|process| process.is_on_thread()) {
             return Thread { name: ThreadName::Pretended, arbiter: None };
         }
         Thread { name: ThreadName::Real(thread::current().id()), arbiter: Arbiter::try_current() }
@@ -38,7 +38,7 @@ impl Thread {
 
     /// Gives the thread a task. A thread that has ended drops it.
     pub(crate) fn spawn(&self, task: BoxFuture<'static, ()>) {
-        match (self.name, &self.arbiter, guest::current()) {
+        match (self.name, &self.arbiter, application::current()) {
             (ThreadName::Real(_), Some(arbiter), _) => drop(arbiter.spawn(task)),
             (ThreadName::Pretended, _, Some(process)) => process.spawn_on_thread(task),
             _ => {}

@@ -45,9 +45,9 @@ use crate::{
     handle::{Group, NodeHandle},
     request::{Invoke, ReplyFuture, Request, Response, ready, span::Span},
     runtime::{
+        application,
         departure::departing,
         errors::{crashed, unknown_method},
-        guest,
         supervise::{Deliver as _, Supervised},
     },
     wiring::{caller::Caller, messages::Install},
@@ -362,7 +362,7 @@ impl<S: 'static> Service<S> {
             Err(error) => ready(Err(error)),
             Ok(arguments) => {
                 let future = method(state, scope, arguments);
-                guest::future(Box::pin(async move { reply_of(Ok::<R, CallError>(future.await?)) }))
+                application::future(Box::pin(async move { reply_of(Ok::<R, CallError>(future.await?)) }))
             }
         })
     }
@@ -486,13 +486,13 @@ impl<S: 'static> Definition for Service<S> {
         let made = instance.clone();
         let closed = instance.clone();
         instance.actor.start(move || {
-            let state = guest::run(|| (made.definition.make)(&made.scope));
+            let state = application::run(|| (made.definition.make)(&made.scope));
             made.state.replace(Some(Box::new(state)));
             ServiceActor(made.clone())
         });
         let close = move || {
             closed.actor.close();
-            guest::discard(closed.state.take());
+            application::discard(closed.state.take());
         };
         (instance, Box::new(close))
     }
@@ -541,7 +541,9 @@ impl<S: 'static> ServiceInstance<S> {
             Some(method) => {
                 let scope = self.scope.answering(&request);
                 let span = Span::of(&request.call);
-                span.around(|| guest::run(|| method(&mut state, scope, request.call.arguments, &request.call.method)))
+                span.around(|| {
+                    application::run(|| method(&mut state, scope, request.call.arguments, &request.call.method))
+                })
             }
             None => Response::Now(Err(unknown_method(&request.call.service, &request.call.method))),
         };
@@ -556,7 +558,7 @@ impl<S: 'static> ServiceInstance<S> {
 
 impl<S: 'static> Drop for ServiceInstance<S> {
     fn drop(&mut self) {
-        guest::discard(self.state.take());
+        application::discard(self.state.take());
     }
 }
 

@@ -8,7 +8,7 @@ use std::{
     task::{Poll, Waker},
 };
 
-use chinwag_actors::guest::{self, SimulatedProcess};
+use chinwag_actors::application::{self, SimulatedProcess};
 use futures_util::{FutureExt as _, future::LocalBoxFuture};
 use tokio::task::{JoinHandle, LocalEnterGuard, LocalSet, spawn_local};
 
@@ -44,7 +44,7 @@ impl ActionTasks {
     /// Runs the action.
     pub(crate) async fn run(self: Rc<Self>, mut action: LocalBoxFuture<'static, ()>) {
         poll_fn(|task| {
-            let polled = guest::within(self.clone(), || guest::run(|| action.poll_unpin(task)));
+            let polled = application::within(self.clone(), || application::run(|| action.poll_unpin(task)));
             if self.process.ending() == Some(Ending::Exit) || self.is_cancelled.get() {
                 self.cancel();
             }
@@ -76,7 +76,9 @@ impl SimulatedProcess for ActionTasks {
         }
         if started.tasks.is_none() {
             match self.process.ending() {
-                None => drop(self.process.enter(|| guest::run(|| spawn_local(TaskRunner(self.started.clone()).run())))),
+                None => drop(
+                    self.process.enter(|| application::run(|| spawn_local(TaskRunner(self.started.clone()).run()))),
+                ),
                 Some(Ending::Kill) => self.process.discard(Box::new(TaskRunner(self.started.clone()))),
                 Some(Ending::Exit) => {}
             }

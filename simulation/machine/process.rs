@@ -23,7 +23,7 @@ use std::{
     time::Duration,
 };
 
-use chinwag_actors::guest::{self, SimulatedProcess};
+use chinwag_actors::application::{self, SimulatedProcess};
 use futures_util::{FutureExt as _, future::LocalBoxFuture};
 use tokio::{
     task::{JoinHandle, LocalEnterGuard, LocalSet, spawn_local},
@@ -125,7 +125,7 @@ impl Process {
     /// Runs `act` as code of the node. Its tasks then belong to the process, unless that has ended.
     pub(crate) fn enter<T>(self: &Rc<Self>, act: impl FnOnce() -> T) -> T {
         let _entered = self.tasks.borrow().as_deref().map(LocalSet::enter);
-        guest::within(self.clone(), || on_node(Some(self.node), act))
+        application::within(self.clone(), || on_node(Some(self.node), act))
     }
 
     /// Runs `act` as code of the pretended thread, to which its tasks then belong. Returns `None` if the process has ended.

@@ -3,8 +3,8 @@
 use std::{cell::Cell, rc::Rc, sync::Arc, time::Duration};
 
 use chinwag_actors::{
+    application,
     environment::{Environment, GroupServices},
-    guest,
     handle::NodeHandle,
     local::membership::Seed,
     node::{
@@ -128,7 +128,7 @@ impl Net {
     fn start_node(&self, index: usize, life: u32, is_seeded: bool, through: &[usize], groups: &[Gid]) -> Booted {
         self.0.building.set(Some((index, life)));
         let Blueprint { mut settings, limits, services, distributed, parts, offers, .. } =
-            guest::run(|| self.blueprint(index));
+            application::run(|| self.blueprint(index));
         self.0.building.set(None);
         settings.fit_limits(&limits);
         settings.scripts.inline.get_or_insert(SHIPPED);
@@ -236,7 +236,7 @@ impl Net {
             let mut rng = generator(self.0.seed, handlers::HANDLERS + index as u64, life);
             let late = handlers::LATEST_OFFER * u32::from(rng.random::<u8>()) / 255;
             let record = handlers::Record { recorder: self.0.recorder.clone(), node: index, life };
-            guest::run(|| runtime::spawn(handlers::start(self.clone(), node.clone(), record, late)));
+            application::run(|| runtime::spawn(handlers::start(self.clone(), node.clone(), record, late)));
         }
         Booted { node, server, clock, incarnation, entered, past }
     }
@@ -260,8 +260,10 @@ impl Net {
             }
             node.set_being_built(false);
             // tasks of their own, so that the panic of one ends no other
-            join_all(net.0.setup.on_start.iter().map(|start| guest::run(|| runtime::spawn(start(net.clone(), index)))))
-                .await;
+            join_all(
+                net.0.setup.on_start.iter().map(|start| application::run(|| runtime::spawn(start(net.clone(), index)))),
+            )
+            .await;
         };
         runtime::spawn(self.0.activities.run(Activity::Start(index), starting.boxed_local()));
     }

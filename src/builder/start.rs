@@ -13,7 +13,7 @@ use futures_util::future::BoxFuture;
 use super::{Builder, OnStart};
 use crate::{
     config::ConfigError,
-    guest::{self, WorkerNode},
+    embedded::{self, WorkerNode},
     http::kept::Report,
     keys::SecretError,
     node::Node,
@@ -72,7 +72,7 @@ impl Builder {
     /// ```
     pub async fn start_on_worker(self) -> Result<WorkerNode, StartError> {
         let Prepared { setup, mounted, offers, .. } = self.prepare(Report::new(NodeHandle::connection_closed))?;
-        guest::start_on_worker(setup, mounted.ok_or(StartError::NotMounted)?, offers).await
+        embedded::start_on_worker(setup, mounted.ok_or(StartError::NotMounted)?, offers).await
     }
 
     /// Starts a node that calls `report` when a connection that a peer kept open has ended.
@@ -83,7 +83,7 @@ impl Builder {
         let membership = setup.config.settings.membership.clone();
         let is_alone = membership.seeds.is_empty() && membership.min_members <= 1 && setup.config.data_dir.is_none();
         let node = match mounted {
-            Some(me) => guest::start(setup, me).await?,
+            Some(me) => embedded::start(setup, me).await?,
             None => serve::start(setup).await?,
         };
         enter_groups(node.handle(), membership.first_groups()).await;

@@ -34,7 +34,7 @@ use crate::tls::Tls;
 
 /// The place of a node in an application's server.
 #[derive(Clone, Debug)]
-pub(crate) struct Guest {
+pub(crate) struct MountPoint {
     /// The path in front of the paths of calls, or an empty text.
     pub prefix: String,
     /// Whether other machines may call the node.
@@ -50,7 +50,7 @@ pub(crate) struct LastMounted(pub NodeAddr, pub Arc<ServerState>);
 /// What a worker of the application needs to answer the requests for a node.
 struct Hosted {
     served: Rc<Served>,
-    guest: Guest,
+    mount_point: MountPoint,
     /// Whether the application has mounted another node at the same address since. It is known with the first request.
     replaced: OnceCell<bool>,
     /// Whether the log says that the node gets requests that may be for the application.
@@ -60,12 +60,12 @@ struct Hosted {
 /// Returns the service that answers a node's requests in an application.
 pub(crate) fn service(
     served: Served,
-    guest: Guest,
+    mount_point: MountPoint,
 ) -> impl ServiceFactory<ServiceRequest, Config = (), Response = ServiceResponse, Error = actix_web::Error, InitError = ()>
 + Clone
 + 'static {
     let served = Rc::new(served);
-    let hosted = Rc::new(Hosted { served, guest, replaced: OnceCell::new(), collides: Cell::new(false) });
+    let hosted = Rc::new(Hosted { served, mount_point, replaced: OnceCell::new(), collides: Cell::new(false) });
     fn_service(move |request| serve(request, hosted.clone()))
 }
 
@@ -83,14 +83,14 @@ pub(crate) fn of_members(state: Arc<ServerState>) -> impl Guard {
 
 /// Answers one request. The application's middleware may read the request afterwards, so it is not cleared.
 async fn serve(mut request: ServiceRequest, hosted: Rc<Hosted>) -> Result<ServiceResponse, actix_web::Error> {
-    let Hosted { served, guest, .. } = &*hosted;
-    let is_call = Head::from(&request).is_call(&guest.prefix);
+    let Hosted { served, mount_point, .. } = &*hosted;
+    let is_call = Head::from(&request).is_call(&mount_point.prefix);
     // without a prefix, the node also gets each `POST` to a page that the application does not have
-    let may_be_astray = guest.prefix.is_empty() && request.method() == Method::POST;
+    let may_be_astray = mount_point.prefix.is_empty() && request.method() == Method::POST;
     let is_for_node = is_call && (!may_be_astray || is_path_of_call(request.path()));
     let is_preflight =
         request.method() == Method::OPTIONS && served.state.hosts.origins.of(Head::from(&request)).is_some();
-    if guest.prefix.is_empty()
+    if mount_point.prefix.is_empty()
         && !is_for_node
         && !is_preflight
         && request.path() != CALLS
@@ -101,12 +101,12 @@ async fn serve(mut request: ServiceRequest, hosted: Rc<Hosted>) -> Result<Servic
     }
     let is_known = || Head::from(&request).identity().is_some();
     let mut response = match request.peer_addr() {
-        _ if guest.tls.is_some() && !is_known() => {
+        _ if mount_point.tls.is_some() && !is_known() => {
             let message = "this node answers only clients with a certificate of its cluster (if there was one, the application's \
                            server lacks Node::on_connect)";
             refuse(StatusCode::FORBIDDEN, CallError::new(ErrorKind::BadCall, message), Form::Plain)
         }
-        Some(peer) if !guest.open && !peer.ip().to_canonical().is_loopback() => {
+        Some(peer) if !mount_point.open && !peer.ip().to_canonical().is_loopback() => {
             let message = format!(
                 "{} is not this machine, and this node answers no other: anyone who reaches it could run calls \
                  (a secret or TLS protects it, and Builder::insecure allows everybody)",
@@ -121,7 +121,7 @@ async fn serve(mut request: ServiceRequest, hosted: Rc<Hosted>) -> Result<Servic
         _ => {
             let body = request.take_payload();
             let head = Head::from(&request);
-            let prefix = guest.prefix.as_str();
+            let prefix = mount_point.prefix.as_str();
             if is_call {
                 match answer_call(head, body, prefix, served).await {
                     Answer::Now(response) => response,
@@ -165,7 +165,7 @@ impl Hosted {
         if !self.collides.replace(true) {
             let method = request.method();
             let path = request.path();
-            let prefix = &self.guest.prefix;
+            let prefix = &self.mount_point.prefix;
             log::warn!(
                 target: "chinwag::http",
                 "{method} {path} came to the node {}, which answers everything under {prefix}; if it is a route of the application, mount the \

@@ -7,7 +7,7 @@ use chinwag_protocol::routing::mix;
 use futures_util::future::LocalBoxFuture;
 use tokio::sync::mpsc;
 
-use crate::runtime::{guest, task::spawn_boxed};
+use crate::runtime::{application, task::spawn_boxed};
 
 /// Makes the task of an instance, on the thread that runs it.
 pub(super) type MakeTask = Box<dyn FnOnce() -> LocalBoxFuture<'static, ()> + Send>;
@@ -24,7 +24,7 @@ impl Threads {
     /// Runs the task of a key with this hash.
     pub(super) fn spawn(&self, hash: u64, make: MakeTask) {
         if self.0.is_empty() {
-            return drop(spawn_boxed(guest::future(make())));
+            return drop(spawn_boxed(application::future(make())));
         }
         // a thread that has ended drops the task, which its keeper notices
         let _ = self.0[(mix(hash) % self.0.len() as u64) as usize].send(make);

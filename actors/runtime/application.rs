@@ -74,12 +74,12 @@ pub(crate) fn future<T: 'static>(future: LocalBoxFuture<'static, T>) -> LocalBox
     if current().is_none() {
         return future;
     }
-    Box::pin(GuestFuture(future))
+    Box::pin(ApplicationFuture(future))
 }
 
-struct GuestFuture<T: 'static>(LocalBoxFuture<'static, T>);
+struct ApplicationFuture<T: 'static>(LocalBoxFuture<'static, T>);
 
-impl<T> Future for GuestFuture<T> {
+impl<T> Future for ApplicationFuture<T> {
     type Output = T;
 
     fn poll(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<T> {
@@ -87,7 +87,7 @@ impl<T> Future for GuestFuture<T> {
     }
 }
 
-impl<T> Drop for GuestFuture<T> {
+impl<T> Drop for ApplicationFuture<T> {
     fn drop(&mut self) {
         discard(std::mem::replace(&mut self.0, Box::pin(pending())));
     }

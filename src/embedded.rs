@@ -53,7 +53,7 @@ use tokio::{
 use crate::{
     data,
     ending::{Closing, RuntimeGuard},
-    http::{HttpTransport, gate::Gate, hosted::Guest, hosts::Hosts, pages::Origins, state::ServerState},
+    http::{HttpTransport, gate::Gate, hosted::MountPoint, hosts::Hosts, pages::Origins, state::ServerState},
     keys::Keys,
     mount::{Mount, REPLACEMENT},
     node::Node,
@@ -162,8 +162,8 @@ fn prepare(mut setup: Setup, me: NodeAddr) -> Result<Ready, StartError> {
         server: state.clone(),
         store,
     };
-    let guest = Guest { prefix, open: config.is_open(), tls: tls.clone() };
-    let mount = Mount::new(state.clone(), guest, served);
+    let mount_point = MountPoint { prefix, open: config.is_open(), tls: tls.clone() };
+    let mount = Mount::new(state.clone(), mount_point, served);
     say_open(&config, state.gate.entry());
     let limits = config.limits;
     let settings = config.settings;
