@@ -46,7 +46,8 @@ struct Expected {
     note: Note,
 }
 
-/// The expected messages of one series. They share their target, because each copy of it takes four atomic operations.
+/// The expected messages of one *series*: consecutive messages of a batch for the same method of one actor. They share their target,
+/// because each copy of it takes four atomic operations.
 struct ExpectedSeries {
     to: SeriesTarget,
     count: usize,

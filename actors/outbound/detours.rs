@@ -1,6 +1,6 @@
 //! Takes requests that may be repeated through a third member, while the [path](chinwag_protocol::path) to their own has stalled.
 //!
-//! Only an answer of the far member counts. An error may be that of the third one, so it counts as silence.
+//! Such a request is a *detour*. Only an answer of the far member counts. An error may be that of the third one, so it counts as silence.
 
 use std::{pin::pin, sync::Arc, time::Duration};
 

@@ -46,6 +46,7 @@ const MAX_PATHS: usize = 4_096;
 const MAX_ZONES: usize = 64;
 
 /// How many hedges a node can make in a row, and how many timely answers earn one more, as gRPC throttles retries. Both are guesses.
+/// A *hedge* repeats the work of a late request without waiting for it to fail.
 const MAX_HEDGES: u8 = 8;
 const ANSWERS_PER_HEDGE: u8 = 16;
 

@@ -1,7 +1,7 @@
 //! What goes with the record of a member: its declaration, and the views that only declarations have made.
 //!
-//! A seed holds the groups of its newcomers, so that they can be called through it. Such a view can become empty. The seed
-//! drops it once no declarer can return with its state, or when it needs the room, and makes it again for the next member. That is no edit.
+//! A seed holds the groups of its newcomers, so that they can be called through it. Such a view can become empty. The seed then drops it
+//! once no declarer can return with its state, or when it needs the room, and makes it again for the next member. That is no edit.
 
 use std::collections::BTreeSet;
 

@@ -3,8 +3,8 @@
 //! No verdict removes such an address, because its node may be about to start. Once no group names it, nobody expects that any more, and it
 //! would only make every call on `all` fail.
 //!
-//! An address that nobody has asked yet may have a node. Calls leave it out at once, and the membership still asks it
-//! once. A node that answers is back in `all`. Subscribers hear of a change of `all` only if none does.
+//! An address that nobody has asked yet may have a node. Calls leave it out at once, and the membership still asks it once.
+//! A node that answers is back in `all`. Subscribers hear of a change of `all` only if none does.
 
 use super::{layer::Layer, machine::Rosters};
 use crate::{

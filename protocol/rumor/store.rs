@@ -225,7 +225,7 @@ impl<P: PeerId, M: Content> Store<P, M> {
         self.by_start.iter().rev().map(|(_, id)| id)
     }
 
-    /// Returns whether a rumor spreads by arcs and was started or pushed after `since`. Its arcs may still bring it to the peers that lack it.
+    /// Returns whether a rumor spreads by arcs and was started or pushed after `since`. Its arcs may still bring it to peers that lack it.
     pub(crate) fn is_arriving(&self, id: &Id<P>, since: Micros) -> bool {
         self.get(id).is_some_and(|held| held.served.is_some_and(|served| held.started.max(served.slow_until) > since))
     }

@@ -9,7 +9,7 @@ use crate::routing::mix;
 /// The number of parts in which two replicas compare what they have seen.
 pub(super) const SEEN_PARTS: usize = 16;
 
-/// Names one write.
+/// Names one write, by its writer and its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Dot {
     /// The replica that has made it.
