@@ -46,6 +46,7 @@ pub(crate) fn explained(why: &StartError) -> String {
             "{ip} stands for every address of this machine, which others cannot call; state the address at which they reach the node: {}",
             Listed(&usable_addresses(*ip, interfaces()), *port)
         ),
+        StartError::PortTaken(_) => format!("{why}; choose another port, or 0 for a free one (--port)"),
         why => why.to_string(),
     }
 }

@@ -26,7 +26,7 @@ impl From<SimulationError> for SimulateError {
 }
 
 /// A file that is written at the end. It is opened before anything runs, so that no results are lost because a file cannot be
-/// written.
+/// written. It keeps its content until then, because a run can be interrupted.
 pub(super) struct OutputFile<'a> {
     path: &'a Path,
     file: File,
@@ -34,15 +34,23 @@ pub(super) struct OutputFile<'a> {
 
 impl OutputFile<'_> {
     pub(super) fn open(path: &Path) -> Result<OutputFile<'_>, SimulateError> {
-        match File::create(path) {
+        match File::options().write(true).create(true).truncate(false).open(path) {
             Ok(file) => Ok(OutputFile { path, file }),
             Err(why) => Err(SimulateError::Failed(format!("cannot write {}: {why}", path.display()))),
         }
     }
 
     pub(super) fn write(mut self, content: impl AsRef<[u8]>) -> Result<(), SimulateError> {
-        let written = self.file.write_all(content.as_ref());
+        let written = self.replace_content(content.as_ref());
         written.map_err(|why| SimulateError::Failed(format!("cannot write {}: {why}", self.path.display())))
+    }
+
+    fn replace_content(&mut self, content: &[u8]) -> io::Result<()> {
+        // a pipe or a terminal has no length
+        if self.file.metadata()?.is_file() {
+            self.file.set_len(0)?;
+        }
+        self.file.write_all(content)
     }
 
     /// Writes a plot, as PNG if the file's extension says so, and otherwise as SVG.
@@ -78,4 +86,22 @@ pub(super) fn print_timed<T: serde::Serialize>(
 /// A value as JSON.
 pub(super) fn json<T: serde::Serialize>(value: &T) -> Result<String, SimulateError> {
     serde_json::to_string_pretty(value).map_err(|why| SimulateError::Failed(why.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_file_keeps_earlier_results_until_the_new_ones_replace_them() {
+        let path = std::env::temp_dir().join(format!("chinwag-results-{}.csv", std::process::id()));
+        fs::write(&path, "earlier results").unwrap();
+        let file = OutputFile::open(&path).ok().unwrap();
+        assert_eq!(fs::read_to_string(&path).unwrap(), "earlier results");
+        assert!(file.write("new ones").is_ok());
+        assert_eq!(fs::read_to_string(&path).unwrap(), "new ones");
+        fs::remove_file(path).unwrap();
+    }
 }
