@@ -90,6 +90,11 @@ pub(crate) trait AnyAddress: Any + Send + Sync {
 
     /// Lets an actor that the node has created answer the messages that it has, and then stops it.
     fn finish(&self) -> BoxFuture<'static, ()>;
+
+    /// Returns how many messages such an actor has yet to answer.
+    fn unanswered(&self) -> usize {
+        0
+    }
 }
 
 /// Stands for the address of an offer that is no actor.
@@ -243,6 +248,11 @@ impl Offered {
     /// Lets an actor that the node has created answer the messages in its mailbox, and then stops it.
     pub(crate) fn finish(&self) -> BoxFuture<'static, ()> {
         self.bindings.address.finish()
+    }
+
+    /// Returns how many messages such an actor has yet to answer.
+    pub(crate) fn unanswered(&self) -> usize {
+        self.bindings.address.unanswered()
     }
 
     /// Whether the node no longer offers the actor.

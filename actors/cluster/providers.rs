@@ -55,6 +55,13 @@ pub(crate) fn has_candidate(known: &KnownFacts, members: &Group, gid: &Gid, name
     })
 }
 
+/// Returns whether a service is that of a singleton whose instance runs on another member than `me`.
+pub(crate) fn runs_elsewhere(known: &KnownFacts, me: &Nid, service: &str) -> bool {
+    let Some((name, Ok(gid))) = service.split_once('@').map(|(name, gid)| (name, Gid::new(gid))) else { return false };
+    let keys = [offer_key(service), candidate_key(&gid, name).into()];
+    known.members.iter().any(|(nid, member)| nid != me && keys.iter().all(|key| member.entries.contains_key(key)))
+}
+
 /// Refuses a message for many members if their offer is keyed. Each of them would bring it to its key, so only an id makes it run once.
 /// An actor for each key remembers no ids.
 pub(crate) fn check_for_many(

@@ -18,7 +18,7 @@
 //! The inbox is bounded where messages are accepted, and drops none silently. Each pair of an origin and a service has a share of the turns, and
 //! rumors that wait for their service are counted apart, so neither a slow actor nor a missing one holds up the others. A one-way message
 //! waits 30 s for an actor that is gone. That time counts from its arrival or from the actor's end, whichever is later, so all messages of
-//! a line wait at the same time.
+//! a line wait at the same time. It does not wait for a singleton that runs on another member.
 
 mod absences;
 mod handing;

@@ -191,6 +191,12 @@ pub trait Instance: Clone + Send + Sync + 'static {
     fn finish(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         Box::pin(std::future::ready(()))
     }
+
+    /// Returns how many messages such an actor has yet to answer.
+    #[doc(hidden)]
+    fn unanswered(&self) -> usize {
+        0
+    }
 }
 
 impl<A: Actor> Instance for Addr<A> {
@@ -349,6 +355,10 @@ impl<A: Actor> Instance for Created<A> {
             actor.dismiss().await;
         })
     }
+
+    fn unanswered(&self) -> usize {
+        self.work.unfinished()
+    }
 }
 
 #[diagnostic::do_not_recommend]
@@ -383,5 +393,9 @@ impl<I: Instance> AnyAddress for Erased<I> {
 
     fn finish(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         self.0.finish()
+    }
+
+    fn unanswered(&self) -> usize {
+        self.0.unanswered()
     }
 }

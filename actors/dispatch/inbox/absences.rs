@@ -23,12 +23,12 @@ use super::{Accepted, Inbox, InboxItem, LineKey, RumorSource, SERVICE_WAIT, Serv
 use crate::{
     cluster::{
         events::Event,
-        providers::{candidate_key, is_unnamed, name_in},
+        providers::{candidate_key, is_unnamed, name_in, runs_elsewhere},
     },
     limits::limiter::client_of,
     runtime::task::spawn,
     settings::defaults::TASK_BYTES,
-    wiring::messages::Observed,
+    wiring::{messages::Observed, node_wiring::NodeWiring},
 };
 
 /// The longest timer of a line that waits. A pause of the process shows only as far as it makes a timer late. A guess.
@@ -107,6 +107,11 @@ impl Inbox {
 
     /// Returns whether a message still waits for an actor or program that has been gone since some time.
     pub(super) fn awaits_return(&self, message: &Accepted, since: Duration) -> bool {
+        // the calls behind such a message would wait, too, although the next instance could have them
+        let NodeWiring { cluster, nid, .. } = &**self.pipeline.caller.wiring();
+        if runs_elsewhere(&cluster.facts.known(), nid, &message.call.service) {
+            return false;
+        }
         let retained = self.awaiting_source(message).map_or(Duration::ZERO, |source| source.retained_age);
         self.running_time_since(since.max(message.added_at)) < SERVICE_WAIT
             || self.running_time_since(message.added_at) < retained

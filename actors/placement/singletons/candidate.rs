@@ -37,7 +37,7 @@ use chinwag_protocol::{
 };
 use futures_util::{
     StreamExt as _,
-    future::{BoxFuture, OptionFuture},
+    future::{BoxFuture, OptionFuture, select},
     stream::FuturesUnordered,
 };
 use tokio::{sync::oneshot, time::timeout_at};
@@ -166,6 +166,7 @@ impl Candidate {
         let mut questions = Questions::new();
         let mut notices = Notices::new();
         let mut retirement = pin!(retire(self.wiring.clone(), self.gid.clone(), self.offer.clone()));
+        let _extension = self.transfer.moves_state().then(|| self.extend_drain());
         while self.is_candidate() || !matches!(self.wiring.stage.phase(), Phase::Draining | Phase::Ended) {
             let pause = self.follow(&mut questions).await.unwrap_or_else(|why| {
                 log::warn!(target: "chinwag::offers", "the singleton {}: {why}", self.key);
@@ -197,6 +198,15 @@ impl Candidate {
         let _ = self.stand_down().await;
         let _ = self.wiring.set_fact(&self.key, None).await;
         let _ = self.wiring.actors.routes.deliver(RemoveOffer(candidacy.name.clone())).await;
+    }
+
+    /// Lets a drain go on for as long as the instance works off its messages, because its state can move only after them. That ends when
+    /// the result is dropped.
+    fn extend_drain(&self) -> oneshot::Receiver<()> {
+        let (mut is_wanted, extension) = oneshot::channel();
+        let reporting = report_progress(self.wiring.clone(), self.offer.service());
+        spawn(async move { drop(select(pin!(is_wanted.closed()), pin!(reporting)).await) });
+        extension
     }
 
     /// Whether the lifecycle lets this node run the actor. A node that drains keeps its instance, and starts none.
@@ -476,6 +486,19 @@ async fn retire(wiring: Arc<NodeWiring>, gid: Gid, offer: AnyOffer) {
     }
     if let Some(instance) = wiring.offers.find(&offer.service()) {
         work_off(&wiring, &instance).await;
+    }
+}
+
+/// Tells a drain whenever the instance of a singleton has answered messages.
+async fn report_progress(wiring: Arc<NodeWiring>, service: Text) {
+    wiring.stage.until(|lifecycle| lifecycle.phase() == Phase::Draining).await;
+    let Some(instance) = wiring.offers.find(&service) else { return };
+    loop {
+        let earlier = instance.unanswered();
+        wiring.time.clock.sleep(POLL_INTERVAL).await;
+        if instance.unanswered() < earlier {
+            wiring.stage.note_progress();
+        }
     }
 }
 

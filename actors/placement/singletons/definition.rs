@@ -293,6 +293,9 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
     /// panic loses the state, and the next instance then begins without one. A state that has over 64 MiB, or that finds no other
     /// candidate, is lost, too. The log and the result of the drain say so.
     ///
+    /// A drain goes on for up to five minutes while the instance works off the messages that its node has. Calls wait for the next instance
+    /// meanwhile, within their deadlines.
+    ///
     /// If no candidate can read a state, one keeps its bytes, and passes them on in its own drain. No instance starts meanwhile, and messages
     /// fail with the reason. A call of the method `dropUnreadable` gives the state up.
     ///

@@ -111,6 +111,58 @@ fn a_send_to_a_singleton_that_moves_takes_its_place_although_nobody_polls_it() {
     });
 }
 
+#[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+fn a_drain_waits_for_a_busy_singleton_and_moves_its_state() {
+    // each needs longer than a drain without progress has
+    for (line_time, lines) in [(2, 8_000), (40, 1_500), (300, 100)] {
+        with_hub(1, async |net, journal, hub| {
+            hub.any().send(Order::Slow(line_time * MILLISECOND)).await.unwrap();
+            let host = journal.hosts_of(&net, "")[0];
+            let node = net.node(host);
+            for number in 0..lines {
+                hub.any().do_send(Say(0, number)).unwrap();
+            }
+            net.advance(SECOND).await;
+            net.drain(host);
+            assert!(net.until_ended(host, 200 * SECOND).await);
+            assert_eq!(node.not_handed_over(), BTreeMap::new());
+            assert_eq!(hub.any().send(Say(0, lines)).await, Ok(lines + 1));
+        });
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+fn the_messages_that_an_outranked_singleton_leaves_are_counted_at_once_and_hold_up_no_call() {
+    const LINES: u32 = 50;
+    for seed in 0..6 {
+        with_hub(seed, async |net, journal, hub| {
+            hub.any().do_send(Order::Count).unwrap();
+            net.advance(SECOND).await;
+            let frozen = journal.hosts_of(&net, "")[0];
+            net.pause(frozen);
+            let mut calls = Vec::new();
+            for number in 0..LINES {
+                hub.any().do_send(Say(0, number)).unwrap();
+                calls.push(hub.any().with_deadline(25 * SECOND).send(Order::Count));
+                net.advance(5 * MILLISECOND).await;
+            }
+            net.advance(9 * SECOND).await;
+            net.resume(frozen);
+            let resumed = net.now();
+            join_all(calls).await;
+            assert!(net.now() - resumed < 5 * SECOND, "seed {seed}");
+            net.advance(5 * SECOND).await;
+            let counted = losses(&net, 0).await + losses(&net, frozen).await;
+            assert!(
+                journal.lines_of("", 0).len() as u64 + counted >= LINES.into(),
+                "seed {seed}: {counted} are counted"
+            );
+        });
+    }
+}
+
 /// The version that the nodes of a run have when they start.
 #[derive(Default)]
 struct Release(Cell<u32>);
