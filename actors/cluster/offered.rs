@@ -91,8 +91,8 @@ pub(crate) trait AnyAddress: Any + Send + Sync {
     /// Lets an actor that the node has created answer the messages that it has, and then stops it.
     fn finish(&self) -> BoxFuture<'static, ()>;
 
-    /// Returns how many messages such an actor has yet to answer.
-    fn unanswered(&self) -> usize {
+    /// Returns how many messages such an actor has answered. The number wraps around.
+    fn answered(&self) -> u32 {
         0
     }
 }
@@ -250,9 +250,9 @@ impl Offered {
         self.bindings.address.finish()
     }
 
-    /// Returns how many messages such an actor has yet to answer.
-    pub(crate) fn unanswered(&self) -> usize {
-        self.bindings.address.unanswered()
+    /// Returns how many messages such an actor has answered. The number wraps around.
+    pub(crate) fn answered(&self) -> u32 {
+        self.bindings.address.answered()
     }
 
     /// Whether the node no longer offers the actor.

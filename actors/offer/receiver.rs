@@ -192,9 +192,9 @@ pub trait Instance: Clone + Send + Sync + 'static {
         Box::pin(std::future::ready(()))
     }
 
-    /// Returns how many messages such an actor has yet to answer.
+    /// Returns how many messages such an actor has answered. The number wraps around.
     #[doc(hidden)]
-    fn unanswered(&self) -> usize {
+    fn answered(&self) -> u32 {
         0
     }
 }
@@ -356,8 +356,8 @@ impl<A: Actor> Instance for Created<A> {
         })
     }
 
-    fn unanswered(&self) -> usize {
-        self.work.unfinished()
+    fn answered(&self) -> u32 {
+        self.work.finished()
     }
 }
 
@@ -395,7 +395,7 @@ impl<I: Instance> AnyAddress for Erased<I> {
         self.0.finish()
     }
 
-    fn unanswered(&self) -> usize {
-        self.0.unanswered()
+    fn answered(&self) -> u32 {
+        self.0.answered()
     }
 }

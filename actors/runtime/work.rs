@@ -2,10 +2,13 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicBool, AtomicUsize, Ordering},
+    atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
 use tokio::sync::Notify;
+
+/// What a message that is finished adds to the counts: one more in the upper half, and one less in the lower one.
+const FINISHING: u64 = (1 << 32) - 1;
 
 /// A count of unfinished messages. Any thread can add to it.
 #[derive(Debug, Default)]
@@ -13,7 +16,8 @@ pub struct Work(Arc<IdleSignal>);
 
 #[derive(Debug, Default)]
 struct IdleSignal {
-    count: AtomicUsize,
+    /// The lower half counts the unfinished messages, and the upper half the finished ones, so that one operation changes both.
+    counts: AtomicU64,
     is_awaited: AtomicBool,
     idle: Notify,
 }
@@ -25,13 +29,18 @@ pub struct WorkToken(Arc<IdleSignal>);
 impl Work {
     /// Counts a message until the result is dropped.
     pub fn begin(&self) -> WorkToken {
-        self.0.count.fetch_add(1, Ordering::SeqCst);
+        self.0.counts.fetch_add(1, Ordering::SeqCst);
         WorkToken(self.0.clone())
     }
 
     /// Returns the count.
     pub fn unfinished(&self) -> usize {
-        self.0.count.load(Ordering::SeqCst)
+        self.0.counts.load(Ordering::SeqCst) as u32 as usize
+    }
+
+    /// Returns how many messages have been finished. The number wraps around.
+    pub(crate) fn finished(&self) -> u32 {
+        (self.0.counts.load(Ordering::Relaxed) >> 32) as u32
     }
 
     /// Waits for a moment without unfinished messages, however short it is.
@@ -47,7 +56,8 @@ impl Work {
 
 impl Drop for WorkToken {
     fn drop(&mut self) {
-        if self.0.count.fetch_sub(1, Ordering::SeqCst) == 1 && self.0.is_awaited.load(Ordering::SeqCst) {
+        let was_last = self.0.counts.fetch_add(FINISHING, Ordering::SeqCst) as u32 == 1;
+        if was_last && self.0.is_awaited.load(Ordering::SeqCst) {
             self.0.idle.notify_waiters();
         }
     }
@@ -111,7 +121,7 @@ mod tests {
             }
             start.wait();
             work.until_idle().await;
-            assert_eq!(work.unfinished(), 0);
+            assert_eq!((work.unfinished(), work.finished()), (0, 2));
         }
     }
 }

@@ -494,9 +494,9 @@ async fn report_progress(wiring: Arc<NodeWiring>, service: Text) {
     wiring.stage.until(|lifecycle| lifecycle.phase() == Phase::Draining).await;
     let Some(instance) = wiring.offers.find(&service) else { return };
     loop {
-        let earlier = instance.unanswered();
+        let earlier = instance.answered();
         wiring.time.clock.sleep(POLL_INTERVAL).await;
-        if instance.unanswered() < earlier {
+        if instance.answered() != earlier {
             wiring.stage.note_progress();
         }
     }

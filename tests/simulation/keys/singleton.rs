@@ -114,8 +114,8 @@ fn a_send_to_a_singleton_that_moves_takes_its_place_although_nobody_polls_it() {
 #[test]
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_drain_waits_for_a_busy_singleton_and_moves_its_state() {
-    // each needs longer than a drain without progress has
-    for (line_time, lines) in [(2, 8_000), (40, 1_500), (300, 100)] {
+    // Each needs longer than a drain without progress has. The last backlog exceeds its credit, so a part of it is still at the sender.
+    for (line_time, lines, is_at_host) in [(40, 500, true), (300, 100, true), (2, 30_000, false)] {
         with_hub(1, async |net, journal, hub| {
             hub.any().send(Order::Slow(line_time * MILLISECOND)).await.unwrap();
             let host = journal.hosts_of(&net, "")[0];
@@ -126,8 +126,13 @@ fn a_drain_waits_for_a_busy_singleton_and_moves_its_state() {
             net.advance(SECOND).await;
             net.drain(host);
             assert!(net.until_ended(host, 200 * SECOND).await);
-            assert_eq!(node.not_handed_over(), BTreeMap::new());
-            assert_eq!(hub.any().send(Say(0, lines)).await, Ok(lines + 1));
+            let run = journal.lines_of("", 0).len() as u32;
+            assert_eq!(hub.any().send(Say(0, run)).await, Ok(run + 1));
+            assert_all_lines(&journal, &[String::new()], 0, run + 1);
+            assert_eq!(losses(&net, 0).await, u64::from(lines - run));
+            if is_at_host {
+                assert_eq!((run, node.not_handed_over()), (lines, BTreeMap::new()));
+            }
         });
     }
 }
