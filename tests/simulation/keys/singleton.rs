@@ -129,9 +129,10 @@ fn a_drain_waits_for_a_busy_singleton_and_moves_its_state() {
             let run = journal.lines_of("", 0).len() as u32;
             assert_eq!(hub.any().send(Say(0, run)).await, Ok(run + 1));
             assert_all_lines(&journal, &[String::new()], 0, run + 1);
-            assert_eq!(losses(&net, 0).await, u64::from(lines - run));
+            // the sender also counts the lines of which it does not know whether they have run
+            assert!(losses(&net, 0).await >= u64::from(lines - run));
             if is_at_host {
-                assert_eq!((run, node.not_handed_over()), (lines, BTreeMap::new()));
+                assert_eq!((run, losses(&net, 0).await, node.not_handed_over()), (lines, 0, BTreeMap::new()));
             }
         });
     }
