@@ -204,8 +204,10 @@ impl Candidate {
     /// the result is dropped.
     fn extend_drain(&self) -> oneshot::Receiver<()> {
         let (mut is_wanted, extension) = oneshot::channel();
-        let reporting = report_progress(self.wiring.clone(), self.offer.service());
-        spawn(async move { drop(select(pin!(is_wanted.closed()), pin!(reporting)).await) });
+        let reporting = report_progress(self.wiring.clone(), self.gid.clone(), self.offer.clone());
+        spawn(async move {
+            select(pin!(is_wanted.closed()), pin!(reporting)).await;
+        });
         extension
     }
 
@@ -472,11 +474,7 @@ async fn retire(wiring: Arc<NodeWiring>, gid: Gid, offer: AnyOffer) {
     let _ = timeout_at(time.clock.after(STAYING_TIME), stage.until_refusing(Stage::refuses_conversations)).await;
     // the node stops once the members have acknowledged the announcement
     stage.until_refusing(Stage::is_stopping).await;
-    loop {
-        let members = cluster.views.borrow().get(&gid).unwrap_or_default();
-        if has_candidate(&cluster.facts.known(), &members, &gid, offer.name()) {
-            break;
-        }
+    while !has_successor(&wiring, &gid, offer.name()) {
         tokio::select! {
             biased;
             // the node has these as long as this task
@@ -489,14 +487,20 @@ async fn retire(wiring: Arc<NodeWiring>, gid: Gid, offer: AnyOffer) {
     }
 }
 
-/// Tells a drain whenever the instance of a singleton has answered messages.
-async fn report_progress(wiring: Arc<NodeWiring>, service: Text) {
+/// Returns whether a member that does not drain can run a singleton.
+fn has_successor(NodeWiring { cluster, .. }: &NodeWiring, gid: &Gid, name: &str) -> bool {
+    let members = cluster.views.borrow().get(gid).unwrap_or_default();
+    has_candidate(&cluster.facts.known(), &members, gid, name)
+}
+
+/// Tells a drain whenever the instance of a singleton has answered messages, if another member can take its state.
+async fn report_progress(wiring: Arc<NodeWiring>, gid: Gid, offer: AnyOffer) {
     wiring.stage.until(|lifecycle| lifecycle.phase() == Phase::Draining).await;
-    let Some(instance) = wiring.offers.find(&service) else { return };
+    let Some(instance) = wiring.offers.find(&offer.service()) else { return };
     loop {
         let earlier = instance.answered();
         wiring.time.clock.sleep(POLL_INTERVAL).await;
-        if instance.answered() != earlier {
+        if instance.answered() != earlier && has_successor(&wiring, &gid, offer.name()) {
             wiring.stage.note_progress();
         }
     }
