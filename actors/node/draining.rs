@@ -19,7 +19,7 @@
 use std::{cell::RefCell, collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
-    call::{Call, CallError},
+    call::{Call, CallError, ErrorKind, MAX_DEADLINE},
     envelope,
     identity::{Gid, NodeAddr},
     lifecycle::{Acknowledgement, DELIVERY_TIME},
@@ -44,7 +44,7 @@ use crate::{
 /// How many members are asked at a time. A guess.
 const MAX_CONCURRENT_CALLS: usize = 128;
 
-/// How long a member may take to acknowledge, and the pause before it is asked again. Both are guesses.
+/// How long a member may first take to acknowledge, and the pause before it is asked again. Both are guesses.
 const ANSWER_TIME: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -209,8 +209,13 @@ async fn ask(state: &NodeState, member: &NodeAddr, asked: Acknowledgement) -> Re
     let request = envelope::seal(&Gid::all(), &state.nid, &asked).as_blob().unwrap_or_default();
     let call = Call::new(Gid::local(), "comm", "drain", vec![Packed::from(request).to_text()]);
     let is_member = || state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.contains(&member.key()));
+    let mut answer_time = ANSWER_TIME;
     loop {
-        let Err(why) = state.call(member, call.clone(), ANSWER_TIME).await else { return Ok(()) };
+        let Err(why) = state.call(member, call.clone(), answer_time).await else { return Ok(()) };
+        // each question waits for the backlog that the member has at that moment, which a steady sender keeps up
+        if asked == Acknowledgement::Announced && why.kind == ErrorKind::DeadlineExceeded {
+            answer_time = (2 * answer_time).min(MAX_DEADLINE);
+        }
         match Outcome::of_error(&why) {
             // a reference node lacks the method, and chooses no members by their facts
             Outcome::Unsupported | Outcome::Refused | Outcome::Ending => return Err(why),

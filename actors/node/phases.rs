@@ -288,13 +288,13 @@ impl Phases {
 /// Gives the lifecycle the progress of a drain, until the node has departed.
 async fn report_progress(phases: Weak<Phases>, stage: Arc<Stage>, clock: Clock) {
     loop {
-        tokio::select! {
+        let progress = tokio::select! {
             biased;
             () = stage.until(Lifecycle::has_departed) => return,
-            () = stage.progress() => {}
-        }
+            progress = stage.progress() => progress,
+        };
         let Some(phases) = phases.upgrade() else { return };
-        phases.give(Input::Progress);
+        phases.give(progress);
         drop(phases);
         clock.sleep(PROGRESS_INTERVAL).await;
     }

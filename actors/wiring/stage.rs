@@ -10,7 +10,7 @@ use std::{
 
 use chinwag_protocol::{
     call::{Call, CallError},
-    lifecycle::{Lifecycle, Phase},
+    lifecycle::{Input, Lifecycle, Phase},
 };
 
 use tokio::sync::Notify;
@@ -50,6 +50,7 @@ pub(crate) struct Stage {
     refused_sends: AtomicU64,
     has_had_last_words: AtomicBool,
     progress: Notify,
+    backlog: Notify,
     /// Notified when the node begins to refuse something.
     refusals: Notify,
 }
@@ -73,6 +74,7 @@ impl Stage {
             refused_sends: 0.into(),
             has_had_last_words: false.into(),
             progress: Notify::new(),
+            backlog: Notify::new(),
             refusals: Notify::new(),
         }
     }
@@ -144,9 +146,18 @@ impl Stage {
         self.progress.notify_one();
     }
 
-    /// Waits for such a report.
-    pub(crate) async fn progress(&self) {
-        self.progress.notified().await;
+    /// Takes the report that such a state waits for a backlog, a part of which may still be at its senders.
+    pub(crate) fn note_backlog(&self) {
+        self.backlog.notify_one();
+    }
+
+    /// Waits for one of these reports.
+    pub(crate) async fn progress(&self) -> Input {
+        tokio::select! {
+            biased;
+            () = self.backlog.notified() => Input::Backlog,
+            () = self.progress.notified() => Input::Progress,
+        }
     }
 
     /// Waits for something until only `reserve` is left of the drain. Returns whether it has ended.

@@ -156,6 +156,8 @@ pub enum Input {
     Drain,
     /// A part has come closer to handing over what would otherwise be lost.
     Progress,
+    /// A part has made progress with a backlog, the rest of which its senders may still deliver.
+    Backlog,
     /// The node is to stop without waiting for calls.
     Stop,
     /// The time of an [`Output::Wake`] may have come.
@@ -183,6 +185,8 @@ pub enum Output {
 struct Shutdown {
     /// When its work begins, which is after the delay.
     began: Duration,
+    /// When it stops waiting for the members to acknowledge its announcement.
+    announced_by: Duration,
     ends: Duration,
 }
 
@@ -365,8 +369,10 @@ impl Lifecycle {
                 }
             }
             (_, Input::Progress) if self.is_drain() => self.extend_drain(now),
+            (_, Input::Backlog) if self.is_drain() => self.extend_announcement(now),
             (_, Input::Timer) => self.expire(now, &mut out),
-            (_, Input::Start | Input::Override | Input::Leave | Input::Drain | Input::Progress | Input::Stop) => {}
+            (_, Input::Start | Input::Override | Input::Leave | Input::Drain | Input::Stop) => {}
+            (_, Input::Progress | Input::Backlog) => {}
         }
         if self.running.is_empty() {
             crate::release_if_empty(&mut self.running);
@@ -399,6 +405,19 @@ impl Lifecycle {
         }
     }
 
+    /// Gives the members more time to deliver a backlog. Half of the longest drain remains for the steps that follow.
+    fn extend_announcement(&mut self, now: Duration) {
+        let mut busy_until = now;
+        if let Some(departure) = &mut self.departure
+            && self.running.contains_key(&Task::Announce)
+        {
+            let wanted = (now + ANNOUNCING).min(departure.began + self.longest_drain / 2);
+            departure.announced_by = departure.announced_by.max(wanted);
+            busy_until = departure.announced_by;
+        }
+        self.extend_drain(busy_until);
+    }
+
     fn depart(&mut self, phase: Phase, now: Duration, time: Duration, out: &mut Vec<Output>) {
         let ends = match &self.departure {
             Some(under_way) if self.phase == phase => under_way.ends,
@@ -407,7 +426,7 @@ impl Lifecycle {
         self.told = self.told.into_iter().chain((phase == Phase::Draining).then_some(now)).min();
         self.enter(phase, out);
         self.kept.retain(|_, _| self.is_outside);
-        self.departure = Some(Shutdown { began: now, ends: ends.min(now + time) });
+        self.departure = Some(Shutdown { began: now, announced_by: now + ANNOUNCING, ends: ends.min(now + time) });
     }
 
     fn run(&mut self, task: Task, out: &mut Vec<Output>) {
@@ -459,10 +478,10 @@ impl Lifecycle {
 
     /// Returns when a departure stops waiting for a task.
     fn limit(&self, task: &Task) -> Option<Duration> {
-        let Shutdown { began, ends } = *self.departure.as_ref()?;
+        let Shutdown { began, announced_by, ends } = *self.departure.as_ref()?;
         Some(ends.min(match task {
             Task::Delay => began,
-            Task::Announce => began + ANNOUNCING,
+            Task::Announce => announced_by,
             Task::FinishCalls | Task::HandOver(_) => began + self.drain_time.saturating_sub(HANDING_OVER),
             _ => ends,
         }))

@@ -118,6 +118,24 @@ fn progress_extends_a_drain_up_to_its_limit_and_never_a_stop() {
 }
 
 #[test]
+fn a_backlog_extends_the_announcement_for_half_of_the_longest_drain() {
+    let mut node = LifecycleNode::ready();
+    node.give(Input::Drain);
+    while node.running.contains(&Task::Announce) {
+        node.now += ms(500);
+        node.give(Input::Backlog);
+        node.give(Input::Timer);
+    }
+    assert_eq!((node.now, node.machine.time_left(node.now)), (LONGEST_DRAIN / 2, TIME_AFTER_PROGRESS));
+
+    let mut node = LifecycleNode::ready();
+    node.give(Input::Drain);
+    node.now = ms(2_000);
+    node.give(Input::Progress);
+    assert_eq!(node.wake, Some(ANNOUNCING));
+}
+
+#[test]
 fn a_drain_whose_tasks_never_end_keeps_its_budget_and_reports_each() {
     let mut node = LifecycleNode::ready();
     node.give(Input::Drain);

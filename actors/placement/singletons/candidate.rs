@@ -29,50 +29,33 @@ use chinwag_protocol::{
     identity::{Gid, Nid},
     keys::KeyName,
     lifecycle::Phase,
-    monitor::Down,
-    routing::DRAINING,
     singleton::{self, Incumbency, PRESENT, Rival, RollCall, Step, Term},
     sync::Mutex,
     value::{Text, Value},
 };
 use futures_util::{
     StreamExt as _,
-    future::{BoxFuture, OptionFuture, select},
+    future::{BoxFuture, OptionFuture},
     stream::FuturesUnordered,
 };
-use tokio::{sync::oneshot, time::timeout_at};
+use tokio::sync::oneshot;
 
 use super::{
+    draining::{extend_drain, retire, until_worked_off, work_off},
     part::{Departures, SingletonsPart},
     stand_in::stand_in,
     state_transfer::{StateSlots, StateTransfer},
 };
 use crate::{
-    cluster::{
-        facts::MemberFacts,
-        offered::Offered,
-        providers::{candidate_key, has_candidate},
-    },
-    offer::{
-        definition::AnyOffer,
-        keeper::{retract, withdraw},
-    },
+    cluster::{facts::MemberFacts, offered::Offered, providers::candidate_key},
+    offer::{definition::AnyOffer, keeper::withdraw},
     placement::{parting::until_heard, roll_call::is_present, state::Asked},
-    runtime::{
-        task::spawn,
-        watch,
-        work::{Work, WorkToken},
-    },
+    runtime::{task::spawn, watch, work::WorkToken},
     wiring::{
         messages::{Members, RemoveOffer, ShareFacts},
         node_wiring::NodeWiring,
-        stage::Stage,
     },
 };
-
-/// How long an instance stays for the handlers of its own node in a drain. The calls of other nodes wait meanwhile, and the next instance
-/// has to start within their default deadline.
-const STAYING_TIME: Duration = Duration::from_secs(2);
 
 /// How often a node looks whether the instance still runs.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -166,7 +149,7 @@ impl Candidate {
         let mut questions = Questions::new();
         let mut notices = Notices::new();
         let mut retirement = pin!(retire(self.wiring.clone(), self.gid.clone(), self.offer.clone()));
-        let _extension = self.transfer.moves_state().then(|| self.extend_drain());
+        let _extension = self.transfer.moves_state().then(|| extend_drain(&self.wiring, &self.gid, &self.offer));
         while self.is_candidate() || !matches!(self.wiring.stage.phase(), Phase::Draining | Phase::Ended) {
             let pause = self.follow(&mut questions).await.unwrap_or_else(|why| {
                 log::warn!(target: "chinwag::offers", "the singleton {}: {why}", self.key);
@@ -198,17 +181,6 @@ impl Candidate {
         let _ = self.stand_down().await;
         let _ = self.wiring.set_fact(&self.key, None).await;
         let _ = self.wiring.actors.routes.deliver(RemoveOffer(candidacy.name.clone())).await;
-    }
-
-    /// Lets a drain go on for as long as the instance works off its messages, because its state can move only after them. That ends when
-    /// the result is dropped.
-    fn extend_drain(&self) -> oneshot::Receiver<()> {
-        let (mut is_wanted, extension) = oneshot::channel();
-        let reporting = report_progress(self.wiring.clone(), self.gid.clone(), self.offer.clone());
-        spawn(async move {
-            select(pin!(is_wanted.closed()), pin!(reporting)).await;
-        });
-        extension
     }
 
     /// Whether the lifecycle lets this node run the actor. A node that drains keeps its instance, and starts none.
@@ -462,71 +434,6 @@ fn read_rival(wiring: &NodeWiring, key: &str, facts: &MemberFacts) -> Option<Riv
             follows: incumbency.follows.filter(|seat| *seat <= latest),
         },
     })
-}
-
-/// Ends once the node drains, another one can take over, and the instance has worked off its mailbox.
-async fn retire(wiring: Arc<NodeWiring>, gid: Gid, offer: AnyOffer) {
-    let NodeWiring { stage, cluster, time, .. } = &*wiring;
-    stage.until(|lifecycle| lifecycle.phase() == Phase::Draining).await;
-    let mut facts = cluster.facts.changes();
-    let mut groups = cluster.group_changes.subscribe();
-    while !cluster.facts.is_stated(&wiring.nid, DRAINING) && facts.changed().await.is_ok() {}
-    let _ = timeout_at(time.clock.after(STAYING_TIME), stage.until_refusing(Stage::refuses_conversations)).await;
-    // the node stops once the members have acknowledged the announcement
-    stage.until_refusing(Stage::is_stopping).await;
-    while !has_successor(&wiring, &gid, offer.name()) {
-        tokio::select! {
-            biased;
-            // the node has these as long as this task
-            _ = facts.changed() => {}
-            _ = groups.changed() => {}
-        }
-    }
-    if let Some(instance) = wiring.offers.find(&offer.service()) {
-        work_off(&wiring, &instance).await;
-    }
-}
-
-/// Returns whether a member that does not drain can run a singleton.
-fn has_successor(NodeWiring { cluster, .. }: &NodeWiring, gid: &Gid, name: &str) -> bool {
-    let members = cluster.views.borrow().get(gid).unwrap_or_default();
-    has_candidate(&cluster.facts.known(), &members, gid, name)
-}
-
-/// Tells a drain whenever the instance of a singleton has answered messages, if another member can take its state.
-async fn report_progress(wiring: Arc<NodeWiring>, gid: Gid, offer: AnyOffer) {
-    wiring.stage.until(|lifecycle| lifecycle.phase() == Phase::Draining).await;
-    let Some(instance) = wiring.offers.find(&offer.service()) else { return };
-    loop {
-        let earlier = instance.answered();
-        wiring.time.clock.sleep(POLL_INTERVAL).await;
-        if instance.answered() != earlier && has_successor(&wiring, &gid, offer.name()) {
-            wiring.stage.note_progress();
-        }
-    }
-}
-
-/// Waits until the inbox has no further message for an instance.
-fn until_worked_off(wiring: &NodeWiring, instance: Arc<Offered>) -> impl Future<Output = ()> + use<> {
-    let budgets = wiring.budgets.clone();
-    async move {
-        tokio::select! {
-            biased;
-            () = instance.in_inbox.get_or_init(Work::default).until_idle() => {}
-            () = budgets.until_inbox_is_empty() => {}
-        }
-    }
-}
-
-/// Tells the members that an instance is gone, and lets it handle the messages that it has.
-async fn work_off(wiring: &NodeWiring, instance: &Offered) {
-    // an error means that the node has ended
-    let _ = retract(wiring, &instance.name, Down::Withdrawn).await;
-    if let Some(letters) = instance.in_inbox.get() {
-        letters.until_idle().await;
-    }
-    wiring.queues.flush(&instance.inlet);
-    instance.finish().await;
 }
 
 /// Notes the answers to the roll call as they come. Never ends.

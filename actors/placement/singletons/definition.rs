@@ -293,9 +293,8 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
     /// panic loses the state, and the next instance then begins without one. A state that has over 64 MiB, or that finds no other
     /// candidate, is lost, too. The log and the result of the drain say so.
     ///
-    /// A drain goes on for up to five minutes while the instance works off the messages that its node has. Calls wait for the next instance
-    /// meanwhile, within their deadlines. Unlike those for a key, one-way messages do not follow the state: if a backlog is so long that a
-    /// part of it is still at its sender, that part can be refused, and is counted there.
+    /// A drain goes on for up to five minutes while the instance works off its backlog, and takes what is still at the senders for
+    /// the first half of that time. Calls wait for the next instance meanwhile, within their deadlines.
     ///
     /// If no candidate can read a state, one keeps its bytes, and passes them on in its own drain. No instance starts meanwhile, and messages
     /// fail with the reason. A call of the method `dropUnreadable` gives the state up.

@@ -115,7 +115,7 @@ fn a_send_to_a_singleton_that_moves_takes_its_place_although_nobody_polls_it() {
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_drain_waits_for_a_busy_singleton_and_moves_its_state() {
     // Each needs longer than a drain without progress has. The last backlog exceeds its credit, so a part of it is still at the sender.
-    for (line_time, lines, is_at_host) in [(40, 500, true), (300, 100, true), (2, 30_000, false)] {
+    for (line_time, lines) in [(40, 500), (300, 100), (2, 30_000)] {
         with_hub(1, async |net, journal, hub| {
             hub.any().send(Order::Slow(line_time * MILLISECOND)).await.unwrap();
             let host = journal.hosts_of(&net, "")[0];
@@ -126,16 +126,41 @@ fn a_drain_waits_for_a_busy_singleton_and_moves_its_state() {
             net.advance(SECOND).await;
             net.drain(host);
             assert!(net.until_ended(host, 200 * SECOND).await);
-            let run = journal.lines_of("", 0).len() as u32;
-            assert_eq!(hub.any().send(Say(0, run)).await, Ok(run + 1));
-            assert_all_lines(&journal, &[String::new()], 0, run + 1);
-            // the sender also counts the lines of which it does not know whether they have run
-            assert!(losses(&net, 0).await >= u64::from(lines - run));
-            if is_at_host {
-                assert_eq!((run, losses(&net, 0).await, node.not_handed_over()), (lines, 0, BTreeMap::new()));
-            }
+            assert_eq!(hub.any().send(Say(0, lines)).await, Ok(lines + 1));
+            assert_all_lines(&journal, &[String::new()], 0, lines + 1);
+            assert_eq!((losses(&net, 0).await, node.not_handed_over()), (0, BTreeMap::new()));
         });
     }
+}
+
+#[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
+fn a_sender_that_keeps_up_a_backlog_for_one_instance_of_a_singleton_does_not_hold_its_drain() {
+    with_hub(1, async |net, journal, hub| {
+        hub.any().send(Order::Slow(5 * MILLISECOND)).await.unwrap();
+        let host = journal.hosts_of(&net, "")[0];
+        let node = net.node(host);
+        let instance = hub.on(node.addr());
+        let sending = async {
+            let mut number = 0;
+            while instance.tell(Say(0, number)).await.is_ok() {
+                number += 1;
+            }
+            std::future::pending().await
+        };
+        let draining = async {
+            net.advance(SECOND).await;
+            net.drain(host);
+            net.until_ended(host, 120 * SECOND).await
+        };
+        let has_ended = tokio::select! {
+            biased;
+            has_ended = draining => has_ended,
+            never = sending => never,
+        };
+        assert!(has_ended);
+        assert_eq!(node.not_handed_over(), BTreeMap::new());
+    });
 }
 
 #[test]
