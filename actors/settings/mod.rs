@@ -83,7 +83,8 @@ pub struct Settings {
     /// [fewer](Settings::grandchildren). Range: from 0, which spawns none. Default: 1,024, about as many as a small machine holds.
     pub children: usize,
     /// The number of connections that clients have open to the node. Past it, connections without a call under way are closed. The
-    /// limit on open files can be lower. Range: from 1. Default: 8,192; an idle connection takes about 20 kB.
+    /// limit on open files can be lower. Range: from [`MIN_CONNECTIONS`](Settings::MIN_CONNECTIONS). Default: 8,192; an idle connection
+    /// takes about 20 kB.
     pub connections: usize,
     /// The number of calls under way to one peer. Typed calls count separately for each actor. Default: 256.
     pub calls_to_a_peer: usize,
@@ -112,6 +113,9 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// The lowest limit on connections. With fewer, a member and a client close each other's connections before these have carried a call.
+    pub const MIN_CONNECTIONS: usize = 4;
+
     /// Lets rumors be as long as a transport with these limits carries.
     #[doc(hidden)]
     pub fn fit_limits(&mut self, limits: &Limits) {
@@ -132,7 +136,7 @@ impl Settings {
     /// ```
     pub fn fit_memory(&mut self, bytes: usize) {
         self.memory = Some(bytes);
-        self.connections = self.fitted(self.connections).max(1);
+        self.connections = self.fitted(self.connections).max(Settings::MIN_CONNECTIONS);
         self.bytes_of_services = self.fitted(self.bytes_of_services);
         self.bytes_of_a_service = self.bytes_of_a_service.min(self.bytes_of_services);
         self.bytes_of_values = (bytes / 8).max(values::MOST_BYTES);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use chinwag::{Config, WhenSlow};
+use chinwag::{Config, Settings, WhenSlow};
 use clap::{Args, builder::RangedU64ValueParser};
 
 use crate::options::values;
@@ -12,9 +12,6 @@ const HEADING: &str = "Limits";
 
 /// The smallest limit in bytes. Nodes need messages of some length to find each other. A guess.
 const LEAST_BYTES: usize = 64 << 10;
-
-/// The fewest connections. With fewer, one member and one client close each other's connections before these have carried a call.
-const LEAST_CONNECTIONS: u64 = 4;
 
 /// The limits of a node. Those that are not set are the defaults of the library.
 #[derive(Debug, Default, Args)]
@@ -35,7 +32,7 @@ pub(crate) struct LimitArgs {
     #[arg(long, value_name = "N", value_parser = count(), help_heading = HEADING)]
     max_waiting_calls: Option<usize>,
     /// Most connections of clients [default: 8192]
-    #[arg(long, value_name = "N", value_parser = count().range(LEAST_CONNECTIONS..), help_heading = HEADING)]
+    #[arg(long, value_name = "N", value_parser = count().range(Settings::MIN_CONNECTIONS as u64..), help_heading = HEADING)]
     max_connections: Option<usize>,
     /// Longest time that a client can allow a call, up to 10m; a longer one is shortened [default: 10m]
     #[arg(long, value_name = "TIME", value_parser = values::TIME, help_heading = HEADING)]

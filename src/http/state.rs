@@ -88,7 +88,7 @@ impl ServerState {
             ids: format!("{sid}-"),
             under_way: Work::default(),
             longest: settings.longest_deadline.min(MAX_DEADLINE),
-            connections: (Arc::default(), settings.connections),
+            connections: (Arc::default(), settings.connections.max(Settings::MIN_CONNECTIONS)),
             streams: (AtomicUsize::new(0), three_quarters(settings.connections.min(three_quarters(files)))),
             streams_slow_publishers: settings.streams_slow_publishers,
             stall_time: settings.stall_time,
