@@ -104,7 +104,7 @@ impl NodeAddr {
     pub fn prefix(&self) -> &str {
         match self.extra(prefix::KEY).and_then(Value::as_str) {
             Some(prefix) if is_prefix(prefix) => prefix,
-            // The literal "" has a dangling pointer. With AVX-512, memcmp takes a hundred nanoseconds to compare no bytes at such a place.
+            // The literal "" has a dangling pointer. With AVX-512, `memcmp` is slow to compare no bytes at such a place.
             _ => &self.0.ip[..0],
         }
     }

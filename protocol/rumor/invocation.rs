@@ -1,4 +1,4 @@
-//! [`Invocation`]: what one call of the machine has at hand.
+//! [`Invocation`]: the inputs and outputs of one call of the machine.
 
 use std::time::Duration;
 
