@@ -24,7 +24,7 @@ use chinwag_protocol::{
     packed::Packed,
     sync::Mutex,
 };
-use futures_util::FutureExt as _;
+use futures_util::{FutureExt as _, future::LocalBoxFuture};
 use tokio::{
     sync::oneshot,
     time::{Instant, sleep_until, timeout_at},
@@ -183,7 +183,7 @@ impl<A: Actor<Context = Context<A>>> AnyRecipe for Recipe<A> {
         Prepared {
             address: Box::new(move || Box::new(Erased(address.clone()))),
             unanswered: unanswered.clone(),
-            task: Box::new(move || Box::pin(live(self, launch, own, receiver, unanswered))),
+            task: Box::new(move || Box::pin(live(Box::pin(begin(self, launch, own, receiver, unanswered))))),
         }
     }
 
@@ -205,6 +205,8 @@ struct Life<A: Actor<Context = Context<A>>> {
     persistence: Option<Box<Persistence<A>>>,
     dismissal: Arc<Dismissal>,
     unanswered: Arc<UnansweredMessages>,
+    /// False if it has come from another host.
+    is_new: bool,
     /// How many messages it had taken when it last took one, and when that was.
     taken: u64,
     active_at: Instant,
@@ -212,23 +214,33 @@ struct Life<A: Actor<Context = Context<A>>> {
     awaited_by: Option<Arc<Stage>>,
 }
 
-async fn live<A: Actor<Context = Context<A>>>(
+/// An instance that has been constructed, and its ways to its host.
+struct Begun<A: Actor<Context = Context<A>>> {
+    life: Life<A>,
+    wiring: Arc<NodeWiring>,
+    ask_to_close: Rc<dyn Fn(Closing)>,
+    order: oneshot::Receiver<Order>,
+}
+
+/// Constructs an instance, and tells its host the outcome.
+async fn begin<A: Actor<Context = Context<A>>>(
     recipe: Arc<Recipe<A>>,
     launch: Launch,
     own: Addr<A>,
     receiver: AddressReceiver<A>,
     unanswered: Arc<UnansweredMessages>,
-) {
-    let Launch { wiring, name, term, state, backlog, saves, started, ask_to_close, mut order } = launch;
+) -> Option<Begun<A>> {
+    let Launch { wiring, name, term, state, backlog, saves, started, ask_to_close, order } = launch;
     let is_new = state.is_none();
     let may_start = true;
     let turn = KeyTurn::new(name.service(may_start));
     turn.lend(Rc::new(own));
-    // the boxes keep the task small while it waits for messages
-    let constructing = Box::pin(construct(&recipe, &wiring, &turn, &name.key, term, state));
-    let Constructed { actor, claim, alarm } = match constructing.await {
+    let Constructed { actor, claim, alarm } = match construct(&recipe, &wiring, &turn, &name.key, term, state).await {
         Ok(constructed) => constructed,
-        Err(why) => return drop(started.send(Err(why))),
+        Err(why) => {
+            let _ = started.send(Err(why));
+            return None;
+        }
     };
     let ask_to_close: Rc<dyn Fn(Closing)> = Rc::new(ask_to_close);
     let persistence = claim.zip(recipe.storing.as_ref()).map(|(Claim { snapshot, last_saver, row }, storing)| {
@@ -251,15 +263,26 @@ async fn live<A: Actor<Context = Context<A>>>(
     }
     let actor = ActorInstance::new(|| actor, mailbox);
     let active_at = Instant::now();
-    let mut life =
-        Life { recipe, actor, turn, persistence, dismissal, unanswered, taken: 0, active_at, awaited_by: None };
+    let life =
+        Life { recipe, actor, turn, persistence, dismissal, unanswered, is_new, taken: 0, active_at, awaited_by: None };
     // an error means that the node has ended, and so does the order
     let _ = started.send(Ok(()));
-    let (ended, closing, finished) = match life.serve(&wiring, &mut order, &*ask_to_close).await {
+    Some(Begun { life, wiring, ask_to_close, order })
+}
+
+/// Runs an instance. Its beginning and its end are in boxes, which keeps the task small while it waits for messages.
+async fn live<A: Actor<Context = Context<A>>>(beginning: LocalBoxFuture<'static, Option<Begun<A>>>) {
+    let Some(Begun { mut life, wiring, ask_to_close, mut order }) = beginning.await else { return };
+    let served = life.serve(&wiring, &mut order, &*ask_to_close).await;
+    Box::pin(end(Begun { life, wiring, ask_to_close, order }, served)).await;
+}
+
+/// Ends an instance that its host has closed or that has stopped by itself, and tells the host what it has left.
+async fn end<A: Actor<Context = Context<A>>>(begun: Begun<A>, served: Result<Option<Order>, InstanceEnd<A>>) {
+    let Begun { mut life, wiring, ask_to_close, order } = begun;
+    let (ended, closing, finished) = match served {
         Ok(None) => return,
-        Ok(Some(Order { name, closing, ended })) => {
-            (ended, closing, Box::pin(life.finish(&wiring, name, closing)).await)
-        }
+        Ok(Some(Order { name, closing, ended })) => (ended, closing, life.finish(&wiring, name, closing).await),
         Err(end) => {
             ask_to_close(Closing::Stopped);
             let Ok(Order { ended, closing, .. }) = order.await else { return };
@@ -268,7 +291,7 @@ async fn live<A: Actor<Context = Context<A>>>(
     };
     let ending = match finished {
         Ok(ending) => ending,
-        Err(end) => Box::pin(life.remains_of(end, closing, is_new)).await,
+        Err(end) => life.remains_of(end, closing).await,
     };
     drop(life);
     let _ = ended.send(ending);
@@ -453,8 +476,8 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
         Ok(())
     }
 
-    /// Returns what an actor has left that has stopped by itself. One that `is_new` has not come from another host.
-    async fn remains_of(&mut self, end: InstanceEnd<A>, closing: Closing, is_new: bool) -> Ending {
+    /// Returns what an actor has left that has stopped by itself.
+    async fn remains_of(&mut self, end: InstanceEnd<A>, closing: Closing) -> Ending {
         let has_just_started = self.active_at.elapsed() < FIRST_MESSAGE_TIME;
         let closing = if closing == Closing::Outranked { closing } else { Closing::Stopped };
         let loss = self.save_last_state(closing).await.err();
@@ -467,7 +490,7 @@ impl<A: Actor<Context = Context<A>>> Life<A> {
             return loss.map_or(Ending::Nothing, Ending::Lost);
         };
         let (taken, messages) = mailbox.into_rest().await;
-        if taken == 0 && is_new && has_just_started && loss.is_none() {
+        if taken == 0 && self.is_new && has_just_started && loss.is_none() {
             Ending::StoppedAtOnce
         } else if self.unanswered.revoke_until_start(messages.len()) {
             Ending::Backlog(Backlog { messages: Box::new(messages), unanswered: self.unanswered.clone(), loss })
