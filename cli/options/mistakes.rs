@@ -1,7 +1,7 @@
 //! Errors in the settings of a node, as one line that says where to correct them: in which variable, or at which key and line of the file.
 
 use chinwag::{ConfigError, StartError, protocol::swim::SwimConfigError};
-use clap::error::ContextKind;
+use clap::error::{ContextKind, ErrorKind};
 
 use crate::options::{settings::Setting, typed};
 
@@ -15,12 +15,13 @@ pub(crate) fn of_arguments(error: &clap::Error, settings: &[Setting]) -> String 
     });
     let wrong = paragraphs.next().unwrap_or_default();
     let mut tips: Vec<String> = paragraphs.filter(|paragraph| paragraph.starts_with("tip: ")).collect();
+    if let Some(tip) = tip_for_habit(error) {
+        tips = vec![format!("tip: {tip}")];
+    }
     let named = [ContextKind::InvalidArg, ContextKind::PriorArg].into_iter().filter_map(|kind| error.get(kind));
     let named = Vec::from_iter(named.map(ToString::to_string)).join(" ");
     let mut options = Vec::from_iter(named.split([' ', ',']).filter_map(|word| word.strip_prefix("--")));
-    if error.kind() == clap::error::ErrorKind::MissingRequiredArgument
-        && options.iter().any(|option| TLS.contains(option))
-    {
+    if error.kind() == ErrorKind::MissingRequiredArgument && options.iter().any(|option| TLS.contains(option)) {
         // the error names only those that are missing
         options.extend(TLS);
     }
@@ -31,6 +32,20 @@ pub(crate) fn of_arguments(error: &clap::Error, settings: &[Setting]) -> String 
             .flat_map(|setting| setting.place.clone()),
     );
     with_tips(wrong, &tips)
+}
+
+/// Returns a tip for a mistake that comes from the habit of another command. The parser only suggests similar words.
+fn tip_for_habit(error: &clap::Error) -> Option<&'static str> {
+    let word = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+    match error.kind() {
+        ErrorKind::InvalidSubcommand if word(ContextKind::InvalidSubcommand).ends_with(".js") => {
+            Some("`chinwag run FILE` runs a script")
+        }
+        ErrorKind::UnknownArgument if word(ContextKind::InvalidArg) == "--port" => {
+            Some("a command for a running node takes --connect HOST:PORT")
+        }
+        _ => None,
+    }
 }
 
 /// Returns why a node did not start.
@@ -102,4 +117,20 @@ fn options_of(why: &StartError) -> Vec<String> {
         _ => &[],
     };
     options.iter().map(ToString::to_string).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Command;
+
+    use super::*;
+
+    #[test]
+    fn a_script_as_a_command_and_a_port_for_a_running_node_get_their_own_tips() {
+        let program = Command::new("chinwag").subcommand(Command::new("members"));
+        let refusal =
+            |arguments: &[&str]| of_arguments(&program.clone().try_get_matches_from(arguments).unwrap_err(), &[]);
+        assert!(refusal(&["chinwag", "hello.js"]).ends_with("(tip: `chinwag run FILE` runs a script)"));
+        assert!(refusal(&["chinwag", "members", "--port", "7100"]).ends_with("takes --connect HOST:PORT)"));
+    }
 }
