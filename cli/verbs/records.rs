@@ -23,6 +23,8 @@ const FORMS: &str = r#"expected {"map": TEXT, "key": TEXT, "value": JSON} or {"c
 pub(super) struct Record<'a> {
     pub text: &'a str,
     pub line: usize,
+    /// Whether it is a counter without `shares`, whose additions no member can recognize.
+    pub lacks_shares: bool,
 }
 
 /// What is wrong with a file, and on which line.
@@ -49,7 +51,7 @@ pub(super) fn check(text: &str, mut needs_seal: bool) -> Result<Vec<Record<'_>>,
     if values.is_empty() {
         return Err((1, "the file is empty or has no record, so it may be cut off".to_owned()));
     }
-    for record in values {
+    for mut record in values {
         let value = record.read()?;
         let line = record.line;
         digits::check(record.text).map_err(|why| (line, why))?;
@@ -72,6 +74,7 @@ pub(super) fn check(text: &str, mut needs_seal: bool) -> Result<Vec<Record<'_>>,
         } else if !object.contains_key("map") && !object.contains_key("counter") {
             return Err((line, FORMS.to_owned()));
         } else {
+            record.lacks_shares = object.contains_key("counter") && !object.contains_key("shares");
             check_record(value).map_err(|why| (line, why.message))?;
             records.push(record);
         }
@@ -111,7 +114,7 @@ fn split(text: &str) -> Result<Vec<Record<'_>>, Fault> {
                         (line, format!("the record that begins here is no JSON: {why} of the record"))
                     });
                 }
-                values.push(Record { text: &trimmed[..stream.byte_offset()], line });
+                values.push(Record { text: &trimmed[..stream.byte_offset()], line, lacks_shares: false });
                 stream.byte_offset()
             }
         };

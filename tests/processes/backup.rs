@@ -175,3 +175,12 @@ fn an_import_writes_nothing_of_a_file_with_a_late_fault_and_takes_a_sealed_one_i
     piped(&to, "import chat", &format!("{array:#}")).unwrap();
     assert!(piped(&to, "export chat --plain", "").unwrap() == plain);
 }
+
+#[test]
+fn an_import_says_if_a_returning_member_cannot_recognize_its_counters() {
+    let node = Process::start(&["--port", "0", "--group", "chat"]);
+    let notes = |file: &str| text(&output_of(&node, "import chat", file.as_bytes()).stderr);
+    assert!(notes(r#"{"counter": "visits", "value": 3}"#).contains("without shares"));
+    piped(&node, "counter chat visits --add 2", "").unwrap();
+    assert_eq!(notes(&piped(&node, "export chat", "").unwrap()), "note: imported 1 record into chat\n");
+}
