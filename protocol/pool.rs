@@ -14,11 +14,16 @@
 //! The node itself has no share: only the size of the pool bounds it.
 
 use std::{
-    collections::{BTreeMap, btree_map::Entry},
+    collections::{HashMap, hash_map::Entry},
     fmt,
 };
 
+use foldhash::fast::FixedState;
+
 use crate::call::Client;
+
+/// For how many places an empty pool keeps its memory.
+const MAX_SPARE_PLACES: usize = 64;
 
 /// A bounded amount of something, which clients share.
 ///
@@ -41,7 +46,7 @@ pub struct Pool {
     places: Vec<(Client, usize)>,
     vacant: Vec<usize>,
     /// What each client holds that holds anything.
-    shares: BTreeMap<Client, usize>,
+    shares: HashMap<Client, usize, FixedState>,
 }
 
 /// What a client holds of a pool.
@@ -83,7 +88,8 @@ impl std::error::Error for Refused {}
 impl Pool {
     /// Creates a pool of this size.
     pub const fn new(most: usize) -> Pool {
-        Pool { most, held: 0, places: Vec::new(), vacant: Vec::new(), shares: BTreeMap::new() }
+        let shares = HashMap::with_hasher(FixedState::with_seed(0));
+        Pool { most, held: 0, places: Vec::new(), vacant: Vec::new(), shares }
     }
 
     /// Takes an amount for a client.
@@ -165,16 +171,16 @@ impl Pool {
                 *share.get_mut() -= place.1;
                 if *share.get() == 0 {
                     share.remove();
-                    crate::release_if_empty(&mut self.shares);
                 }
             }
             *place = (Client::NODE, 0);
             self.vacant.push(number);
         }
-        if self.vacant.len() == self.places.len() && self.places.len() > 64 {
+        if self.vacant.len() == self.places.len() && self.places.len() > MAX_SPARE_PLACES {
             // a burst leaves no memory behind
             self.places = Vec::new();
             self.vacant = Vec::new();
+            self.shares.shrink_to_fit();
         }
     }
 

@@ -4,7 +4,10 @@ use std::{future::poll_fn, sync::Arc, task::Poll};
 
 #[cfg(doc)]
 use chinwag_protocol::call::ErrorKind;
-use chinwag_protocol::call::{CallError, Client};
+use chinwag_protocol::{
+    call::{CallError, Client},
+    stream::Cause,
+};
 use futures_util::FutureExt as _;
 use tokio::sync::oneshot;
 
@@ -164,15 +167,15 @@ impl Endpoint {
     fn post(&self, caller: &Caller, message: Vec<u8>, pacing: Pacing) -> Result<Pause, CallError> {
         let wiring = caller.wiring();
         let method = self.to.method_on_host();
-        let draft = Draft { method: &method, message, context: caller.one_way_context()?, options: None };
+        let draft = Draft { method: &method, message, cause: Cause::of(&caller.one_way_context()?), options: None };
         if let Some(appended) = self.to.target.outbox(&wiring.traffic.outboxes)?.append(&draft, pacing) {
             packing::recycle(draft.message);
             return Ok(appended.room.map_or(Pause::None, Pause::Room));
         }
         let bytes = draft.message.len();
-        let (letter, context, options) = draft.into_parts();
+        let (letter, cause, options) = draft.into_parts();
         let accept = move |to: &Endpoint, permit| {
-            let outgoing = Outgoing { letters: letter.into(), context, options, outcome: None, permit };
+            let outgoing = Outgoing { letters: letter.into(), cause, options, outcome: None, permit };
             let wiring = to.caller()?.wiring();
             Ok(match streams::post(wiring, &to.to.target, outgoing, pacing)? {
                 Accepted { room: Some(room), .. } => Pause::Room(room),

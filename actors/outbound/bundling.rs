@@ -17,7 +17,7 @@ use chinwag_protocol::{
     identity::{Gid, Sid},
     peer::{Bundle, Message},
     rumor::Urgency,
-    stream::{Letter, MAX_LETTERS, Next},
+    stream::{Cause, Letter, MAX_LETTERS, Next},
     value::{Text, Value},
     window::MAX_CREDIT,
 };
@@ -81,7 +81,7 @@ pub(crate) async fn spread(
     message: Vec<u8>,
     options: Option<Value>,
 ) -> Result<Option<oneshot::Receiver<()>>, CallError> {
-    let draft = Draft { method, message, context: context_of(caller), options };
+    let draft = Draft { method, message, cause: Cause::of(&context_of(caller)), options };
     if let Some(appended) = outbox.append(&draft, Pacing::UntilRoom) {
         return Ok(appended.room);
     }
@@ -144,7 +144,8 @@ async fn accept(
         return Err(stopping(&"this message"));
     }
     let pacing = if outcome.is_none() { Pacing::UntilRoom } else { Pacing::None };
-    let letters = Outgoing { letters: letter.into(), context: context_of(caller), options, outcome, permit };
+    let cause = Cause::of(&context_of(caller));
+    let letters = Outgoing { letters: letter.into(), cause, options, outcome, permit };
     let outbox = wiring.traffic.outboxes.of(&Key::of_group(gid, actor.clone()));
     let (room, needs_task) = outbox.with_queue_of_node(|queue| {
         let room = queue.room(pacing);
@@ -269,7 +270,7 @@ impl Bundling {
         loop {
             let first = batch.first()?;
             let message = Bundle::message_of(&self.actor, &runs_of(&batch), first.options.clone())?;
-            if let Some(replies) = try_start(&self.wiring, &self.gid, first.context.clone(), message).await {
+            if let Some(replies) = try_start(&self.wiring, &self.gid, first.cause.to_context(), message).await {
                 return Some((batch, replies));
             }
             batch.retain(|outgoing| !outgoing.outcome.as_ref().is_some_and(oneshot::Sender::is_closed));

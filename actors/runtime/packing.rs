@@ -8,7 +8,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::departure::departing;
 
-/// The largest buffer that a thread keeps for its next message. That message may wait in it, and is charged only for its length.
+/// The largest buffer that a thread keeps for its next message.
 const MAX_SPARE_BYTES: usize = 256;
 
 thread_local! {
@@ -34,16 +34,21 @@ pub(crate) fn pack<M: Serialize>(message: &M) -> Result<Packed, ConversionError>
 
 /// Does what [`Packed::of_result`] does, for a result that leaves.
 pub(crate) fn pack_result<R: Serialize + DeserializeOwned>(result: &R) -> Result<Packed, CallError> {
-    departing(|| Packed::write_result(SPARE.take(), result)).map(share)
+    let buffer = departing(|| Packed::write_result(SPARE.take(), result))?;
+    if buffer != Packed::NOTHING.bytes() {
+        return Ok(share(buffer));
+    }
+    recycle(buffer);
+    Ok(Packed::NOTHING)
 }
 
-fn share(buffer: Vec<u8>) -> Packed {
+/// Returns the bytes of [`write()`] as a message that can be shared.
+pub(crate) fn share(buffer: Vec<u8>) -> Packed {
     if buffer.capacity() > MAX_SPARE_BYTES {
         return Packed::from_vec(buffer);
     }
     // a copy takes one allocation, and `Bytes` takes a second one for a buffer with room to spare
-    let packed =
-        if buffer == Packed::NOTHING.bytes() { Packed::NOTHING } else { Packed::from(Bytes::copy_from_slice(&buffer)) };
+    let packed = Packed::from(Bytes::copy_from_slice(&buffer));
     recycle(buffer);
     packed
 }

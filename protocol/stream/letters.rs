@@ -153,7 +153,8 @@ type CauseForm<'a> = (u16, Option<&'a str>, Option<([u8; 16], [u8; 8], u8)>, Opt
 impl Cause {
     const NONE: Cause = Cause { depth: 0, request: None, trace: None, trace_state: None, rights: Rights::ALL };
 
-    fn of(context: &CallContext) -> Cause {
+    /// Returns the cause of a letter that is sent in a context.
+    pub fn of(context: &CallContext) -> Cause {
         let CallContext { depth, request, trace, trace_state, rights, .. } = context;
         Cause {
             depth: *depth,
@@ -162,11 +163,6 @@ impl Cause {
             trace_state: trace_state.clone(),
             rights: *rights,
         }
-    }
-
-    fn is_of(&self, context: &CallContext) -> bool {
-        (self.depth, &self.request, &self.trace, &self.trace_state, self.rights)
-            == (context.depth, &context.request, &context.trace, &context.trace_state, context.rights)
     }
 
     fn to_form(&self) -> CauseForm<'_> {
@@ -194,6 +190,13 @@ impl Cause {
         self.depth
     }
 
+    /// Returns a context in which a call has this cause.
+    pub fn to_context(&self) -> CallContext {
+        let mut context = CallContext::default();
+        self.apply(&mut context);
+        context
+    }
+
     /// Makes the context of a post that of one of its letters. A letter without a request id has that of its post, and none
     /// has more rights than its post.
     pub fn apply(&self, context: &mut CallContext) {
@@ -212,10 +215,10 @@ impl Cause {
 pub struct Causes(Vec<(usize, Cause)>);
 
 impl Causes {
-    /// Notes the context of the letters from an index on.
-    pub(super) fn note(&mut self, index: usize, context: &CallContext) {
-        if !self.0.last().map_or(&Cause::NONE, |(_, last)| last).is_of(context) {
-            self.0.push((index, Cause::of(context)));
+    /// Notes the cause of the letters from an index on.
+    pub(super) fn note(&mut self, index: usize, cause: &Cause) {
+        if self.0.last().map_or(&Cause::NONE, |(_, last)| last) != cause {
+            self.0.push((index, cause.clone()));
         }
     }
 

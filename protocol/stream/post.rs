@@ -10,9 +10,9 @@ use std::ops::Range;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::letters::{Causes, Letter, LetterRun, MAX_BATCH_BYTES, MAX_LETTERS, read_letter, write_runs};
+use super::letters::{Cause, Causes, Letter, LetterRun, MAX_BATCH_BYTES, MAX_LETTERS, read_letter, write_runs};
 use crate::{
-    call::{CallContext, CallError, ErrorKind, Position},
+    call::{CallError, ErrorKind, Position},
     link::Malformed,
     packed::{Packed, append_postcard},
     value::Text,
@@ -96,8 +96,8 @@ impl PostWriter {
     }
 
     /// Adds letters that the post [takes](Self::takes) to its last part.
-    pub fn add(&mut self, run: &LetterRun, context: &CallContext) {
-        self.causes.note(self.letters, context);
+    pub fn add(&mut self, run: &LetterRun, cause: &Cause) {
+        self.causes.note(self.letters, cause);
         self.bytes = write_runs([run].into_iter(), std::mem::take(&mut self.bytes));
         self.letters += run.count();
         self.count += run.count() as u16;

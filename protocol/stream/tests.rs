@@ -25,14 +25,14 @@ fn read(post: &Packed) -> Post {
 fn a_post_arrives_with_the_letters_of_each_part() {
     let mut run = LetterRun::from(letter("say", &[1]));
     run.append(&[2]);
-    let context = CallContext::default();
+    let cause = Cause::of(&CallContext::default());
     let mut writer = PostWriter::new(START);
     writer.begin_part("@a", Mobility::Moves);
-    writer.add(&run, &context);
-    writer.add(&letter("leave", &[3]).into(), &context);
+    writer.add(&run, &cause);
+    writer.add(&letter("leave", &[3]).into(), &cause);
     writer.begin_part("@b", Mobility::Fixed);
     writer.begin_part("c", Mobility::Fixed);
-    writer.add(&letter("say", &[]).into(), &context);
+    writer.add(&letter("say", &[]).into(), &cause);
     let packed = writer.finish();
     let post = read(&packed);
     let parts = Vec::from_iter(post.parts().map(|part| (part.place.part, part.actor, part.mobility, part.indices)));
@@ -54,7 +54,7 @@ fn a_post_with_too_many_parts_or_letters_is_malformed() {
         for _ in 0..parts {
             writer.begin_part("@a", Mobility::Fixed);
             for _ in 0..letters {
-                writer.add(&letter("say", &[]).into(), &CallContext::default());
+                writer.add(&letter("say", &[]).into(), &Cause::of(&CallContext::default()));
             }
         }
         Post::read(&writer.finish().as_blob().unwrap()).is_ok()
@@ -77,7 +77,7 @@ fn each_letter_keeps_its_cause_and_gains_no_rights() {
         for two in contexts.chunks(2) {
             writer.begin_part("a", Mobility::Fixed);
             for context in two {
-                writer.add(&letter("take", &[]).into(), context);
+                writer.add(&letter("take", &[]).into(), &Cause::of(context));
             }
         }
         writer.finish()
@@ -366,7 +366,7 @@ impl World {
                     && queue.has_credit(now)
                     && let Some(Numbered(number)) = queue.first_letters()
                 {
-                    writer.add(&letter("take", &number.to_le_bytes()).into(), &CallContext::default());
+                    writer.add(&letter("take", &number.to_le_bytes()).into(), &Cause::of(&CallContext::default()));
                     queue.send_letters(now, place);
                 }
                 parts.push(index);

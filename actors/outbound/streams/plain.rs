@@ -50,7 +50,7 @@ impl PlainSender {
         let first = state.queues.get(*index)?.frames.first_letters()?;
         let actor = state.instance_of(*index).map_or(&outbox.actor, |instance| &instance.key.actor);
         let Letter { method, message } = first.letters.first().clone();
-        let mut call = Call::new(Gid::local(), actor.clone(), method, Vec::new()).within(first.context.clone());
+        let mut call = Call::new(Gid::local(), actor.clone(), method, Vec::new()).within(first.cause.to_context());
         call.context.time_left = PATIENCE;
         Some(Typed { call, message, lane: Lane::of(actor) })
     }

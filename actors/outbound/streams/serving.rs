@@ -144,7 +144,7 @@ impl Serving<'_> {
             if has_calls && self.way.is_congested(&self.list.node, Lane::of(actor)) {
                 return Added::BehindCall;
             }
-            context = Some((first.context.rights, first.context.depth));
+            context = Some((first.cause.rights(), first.cause.depth()));
             queue.has_abandoned_call = false;
         }
         let place = post.begin_part(actor, if instance.is_some() { Mobility::Moves } else { Mobility::Fixed });
@@ -153,7 +153,7 @@ impl Serving<'_> {
         // The receiver checks the rights of a part once, and the depth of one for `comm`, which may send further ones.
         let joins = |letters: &Outgoing, (rights, depth)| {
             let fits_class = SizeClass::of(letters) <= self.list.class;
-            fits_class && letters.context.rights == rights && (letters.context.depth == depth || actor != "comm")
+            fits_class && letters.cause.rights() == rights && (letters.cause.depth() == depth || actor != "comm")
         };
         while let Some(context) = context
             && let Some(letters) = queue.frames.first_letters()
@@ -161,7 +161,7 @@ impl Serving<'_> {
             && post.takes(&letters.letters)
             && queue.frames.has_credit(self.now)
         {
-            post.add(&letters.letters, &letters.context);
+            post.add(&letters.letters, &letters.cause);
             queue.frames.send_letters(self.now, place);
             queue.release_senders();
         }

@@ -1,14 +1,14 @@
 //! What waits in an outbox.
 
 use chinwag_protocol::{
-    call::{Call, CallContext, CallError},
+    call::{Call, CallError},
     packed::Packed,
-    stream::{Frame, Letter, LetterRun, Letters, Weight},
+    stream::{Cause, Frame, Letter, LetterRun, Letters, Weight},
     value::{Text, Value},
 };
 use tokio::{sync::oneshot, time::Instant};
 
-use crate::{limits::limiter::Permit, platform::transport::Replier};
+use crate::{limits::limiter::Permit, platform::transport::Replier, runtime::packing};
 
 /// What a one-way message is charged beside its bytes.
 pub(crate) const LETTER_BYTES: usize = size_of::<Item>();
@@ -20,21 +20,21 @@ pub(crate) type Item = Frame<Outgoing, Box<QueuedCall>>;
 pub(crate) struct Draft<'a> {
     pub method: &'a Text,
     pub message: Vec<u8>,
-    pub context: CallContext,
+    pub cause: Cause,
     pub options: Option<Value>,
 }
 
 impl Draft<'_> {
-    pub(crate) fn into_parts(self) -> (Letter, CallContext, Option<Value>) {
-        let letter = Letter { method: self.method.clone(), message: Packed::from_vec(self.message) };
-        (letter, self.context, self.options)
+    pub(crate) fn into_parts(self) -> (Letter, Cause, Option<Value>) {
+        let letter = Letter { method: self.method.clone(), message: packing::share(self.message) };
+        (letter, self.cause, self.options)
     }
 }
 
 /// One-way messages or typed rumors that differ only in their bytes.
 pub(crate) struct Outgoing {
     pub letters: LetterRun,
-    pub context: CallContext,
+    pub cause: Cause,
     pub options: Option<Value>,
     /// Gets the outcome, if there is one message and its sender waits for it. A sender that gives up takes the message back.
     pub outcome: Option<oneshot::Sender<Result<(), CallError>>>,
@@ -42,14 +42,14 @@ pub(crate) struct Outgoing {
 }
 
 impl Outgoing {
-    /// Whether two messages have the same context and options, so that one of each can stand for both.
+    /// Whether two messages have the same cause and options, so that one of each can stand for both.
     pub(crate) fn is_like(&self, other: &Outgoing) -> bool {
-        self.context == other.context && self.options == other.options
+        self.cause == other.cause && self.options == other.options
     }
 
     /// Adds a message, if it is like these and gets the room for it. Returns whether it has.
     pub(super) fn append(&mut self, draft: &Draft<'_>) -> bool {
-        let is_like = self.outcome.is_none() && self.context == draft.context && self.options == draft.options;
+        let is_like = self.outcome.is_none() && self.cause == draft.cause && self.options == draft.options;
         let is_taken = is_like
             && self.letters.takes(draft.method, &draft.message)
             && self.permit.take_more(LETTER_BYTES + draft.message.len());
