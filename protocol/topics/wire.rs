@@ -79,16 +79,22 @@ fn write_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::E
 }
 
 impl<'de> Deserialize<'de> for Run {
-    /// Appends the messages one by one, so that a run from outside keeps the bounds of any other.
+    /// Checks the messages one by one, so that a run from outside keeps the bounds of any other.
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Run, D::Error> {
         let (first, rest) = <(&[u8], &[u8])>::deserialize(deserializer)?;
-        let mut run = Run::of(Bytes::copy_from_slice(first).into());
-        run.further.reserve_exact(rest.len());
-        if further(rest).all(|message| run.append(message)) && run.further.len() == rest.len() {
-            Ok(run)
-        } else {
-            Err(D::Error::custom("a run of messages is too long, or ends within a message"))
+        let mut count = 1;
+        let mut bytes = 0;
+        for message in further(rest) {
+            if !Run::takes(count, bytes, message) {
+                break;
+            }
+            count += 1;
+            bytes += size_of::<u16>() + message.len();
         }
+        if bytes != rest.len() {
+            return Err(D::Error::custom("a run of messages is too long, or ends within a message"));
+        }
+        Ok(Run { first: Bytes::copy_from_slice(first).into(), further: rest.to_vec(), count })
     }
 }
 
@@ -111,16 +117,29 @@ impl Run {
     /// The bytes from which on a run takes no more. Its last message keeps all of them in memory until the subscriber has taken it. A guess.
     const MAX_BYTES: usize = 8 << 10;
 
+    /// A run with this many messages will probably fill up, so its buffer then grows only once. A guess.
+    const STREAMING_COUNT: usize = 5;
+
     pub(super) const fn of(first: Packed) -> Run {
         Run { first, further: Vec::new(), count: 1 }
     }
 
+    /// Returns whether a run of `count` messages, whose buffer has so many `bytes`, takes a further one.
+    const fn takes(count: usize, bytes: usize, message: &[u8]) -> bool {
+        count < Run::MAX_COUNT && bytes < Run::MAX_BYTES && message.len() <= Run::MAX_APPENDED as usize
+    }
+
     /// Adds a message, unless it or the run is too long. Returns whether it has.
     pub(super) fn append(&mut self, message: &[u8]) -> bool {
-        let has_room = self.count < Run::MAX_COUNT && self.further.len() < Run::MAX_BYTES;
-        let fits = |length: &u16| has_room && *length <= Run::MAX_APPENDED;
-        let Some(length) = u16::try_from(message.len()).ok().filter(fits) else { return false };
-        self.further.extend_from_slice(&length.to_le_bytes());
+        if !Run::takes(self.count, self.further.len(), message) {
+            return false;
+        }
+        if self.count == Run::STREAMING_COUNT {
+            let full_size = self.further.len() * Run::MAX_COUNT / (self.count - 1);
+            self.further
+                .reserve_exact(full_size.min(Run::MAX_BYTES + message.len() + 2).saturating_sub(self.further.len()));
+        }
+        self.further.extend_from_slice(&(message.len() as u16).to_le_bytes());
         self.further.extend_from_slice(message);
         self.count += 1;
         true
