@@ -10,7 +10,10 @@ use serde::{
     forward_to_deserialize_any,
 };
 
-use super::native::{BIGINT, DATE, ERROR, FUNCTION, PASSAGE, RAW, VALUE, key_number};
+use super::{
+    native::{BIGINT, DATE, ERROR, FUNCTION, RAW, VALUE, key_number},
+    passage::{self, PASSAGE},
+};
 use crate::{
     value::{
         ConversionError, ErrorValue, Object, Value,
@@ -127,8 +130,8 @@ impl<'de> Deserializer<'de> for WalkedValue<'_, '_> {
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Converted<V::Value> {
         if name == VALUE {
-            let text = wire::encode_within(&self.extract()?, PASSAGE).map_err(ConversionError::custom)?;
-            return visitor.visit_newtype_struct(ValueAsBytes(text.as_bytes()));
+            let value = self.extract()?;
+            return passage::between_ours(|| visitor.visit_newtype_struct(ValueAsBytes(&passage::write(&value)?)));
         }
         if name == RAW {
             return visit_raw(
@@ -416,7 +419,7 @@ impl<'de> Deserializer<'de> for KeyDeserializer<'_> {
     }
 }
 
-/// A deserializer that passes a [`Value`] as the bytes of its typed form.
+/// A deserializer that passes a [`Value`] as [bytes](passage).
 struct ValueAsBytes<'b>(&'b [u8]);
 
 impl<'de> Deserializer<'de> for ValueAsBytes<'_> {

@@ -5,6 +5,7 @@
 pub(crate) mod de;
 mod json;
 pub(crate) mod native;
+pub(crate) mod passage;
 pub(crate) mod precision;
 pub(crate) mod ser;
 

@@ -6,22 +6,18 @@
 //!
 //! To pass unchanged, a value is a *newtype struct* under a name of its own. Foreign formats ignore the name. Our own
 //! serializer and deserializer recognize it, and offer a format that is not human-readable inside it, so that the value
-//! is passed as bytes.
+//! is [passed as bytes](super::passage).
 
 use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Error as _, Serialize, Serializer};
 
+use super::passage;
 use super::precision::{float_of, is_number_key};
 use crate::value::walk::Walk;
-use crate::value::{Array, BigInt, Date, ErrorValue, Function, Limits, Object, Value, number};
-use crate::wire;
+use crate::value::{Array, BigInt, Date, ErrorValue, Function, Object, Value, number};
 use crate::wire::plain::{PlainValue, Wide};
-
-/// The length of the longest text as which a value passes through a type, in bytes. A message of the largest size that
-/// has no references passes: a million values in plain form take about 70 MB in typed form.
-pub(crate) const PASSAGE: usize = 128 << 20;
 
 pub(crate) const VALUE: &str = "$chinwag::Value";
 pub(crate) const FUNCTION: &str = "$chinwag::Function";
@@ -45,8 +41,7 @@ impl Serialize for Inside<'_> {
         if serializer.is_human_readable() {
             PlainValue(Walk::new(self.0).node(), Wide::Text).serialize(serializer)
         } else {
-            let text = wire::encode_within(self.0, PASSAGE).map_err(S::Error::custom)?;
-            serializer.serialize_bytes(text.as_bytes())
+            serializer.serialize_bytes(&passage::write(self.0).map_err(S::Error::custom)?)
         }
     }
 }
@@ -71,8 +66,7 @@ impl<'de> Visitor<'de> for ValueVisitor {
     }
 
     fn visit_bytes<E: serde::de::Error>(self, bytes: &[u8]) -> Result<Value, E> {
-        let limits = Limits { bytes: usize::MAX, ..Limits::default() };
-        wire::decode(bytes, &limits).map_err(E::custom)
+        passage::read(bytes).map_err(E::custom)
     }
 
     fn visit_unit<E>(self) -> Result<Value, E> {

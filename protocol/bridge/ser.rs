@@ -3,6 +3,7 @@
 use serde::ser::{self, Error as _, Serialize};
 
 use super::native::{BIGINT, DATE, ERROR, FUNCTION, RAW, VALUE};
+use super::passage;
 use super::precision::NUMBER;
 use crate::value::{Array, ConversionError, Date, ErrorValue, Function, Limits, Object, Text, Value};
 use crate::wire;
@@ -106,7 +107,7 @@ impl ser::Serializer for ToValue {
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Made {
         match name {
-            VALUE => value.serialize(ValueFromBytes),
+            VALUE => passage::between_ours(|| value.serialize(ValueFromBytes)),
             FUNCTION => restore(value.serialize(self)?, |text| Ok(Function::new(text.as_str()).into())),
             BIGINT => {
                 restore(value.serialize(self)?, |text| text.parse().map(Value::BigInt).map_err(ser::Error::custom))
@@ -350,8 +351,7 @@ impl ser::Serializer for ValueFromBytes {
     }
 
     fn serialize_bytes(self, bytes: &[u8]) -> Made {
-        let limits = Limits { bytes: usize::MAX, ..Limits::default() };
-        wire::decode(bytes, &limits).map_err(ConversionError::custom)
+        passage::read(bytes)
     }
 
     refuse! {

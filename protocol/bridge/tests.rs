@@ -120,6 +120,24 @@ fn values_inside_containers_stay_values() {
 }
 
 #[test]
+fn a_value_passes_through_a_type_without_a_copy_and_within_the_limits() {
+    let text = Value::from("a text that is too long to be inline");
+    let place = |value: &Value| value.as_str().map(str::as_ptr);
+    assert_eq!(place(&Value::from_serialize(&text).unwrap()), place(&text));
+    assert_eq!(place(&text.clone().deserialize().unwrap()), place(&text));
+
+    let typed = postcard::to_vec(&text).unwrap();
+    assert_eq!(postcard::from_bytes::<Value>(&typed).unwrap(), text);
+
+    let most = crate::value::Limits::default().depth;
+    for depth in most - 2..most + 2 {
+        let deep = (0..depth).fold(Value::Null, |inner, _| vec![inner].into());
+        let is_readable = postcard::to_vec(&deep).is_ok_and(|typed| postcard::from_bytes::<Value>(&typed).is_ok());
+        assert_eq!(Value::from_serialize(&deep).is_ok(), is_readable, "{depth}");
+    }
+}
+
+#[test]
 fn a_value_that_holds_itself_does_not_convert_to_a_tree() {
     #[derive(Debug, Deserialize)]
     struct Link {

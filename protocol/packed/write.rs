@@ -10,7 +10,8 @@ use serde::ser::{self, Error as _, Impossible, Serialize};
 
 use crate::{
     bridge::{
-        native::{BIGINT, DATE, ERROR, FUNCTION, PASSAGE, RAW, VALUE},
+        native::{BIGINT, DATE, ERROR, FUNCTION, RAW, VALUE},
+        passage::PASSAGE,
         precision::{NUMBER, float_of},
         ser::key_text,
     },
