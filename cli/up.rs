@@ -26,6 +26,7 @@ use std::{
 use chinwag::{
     Call, CallError, Config, DashboardMode, Gid, Node, NodeAddr, Output, Remote, Service, Value, membership,
     protocol::{fanout::Fanout, group::GroupConfig, value::Object},
+    tools::RunningChildren,
 };
 use clap::Args;
 use futures_util::{FutureExt as _, future::join_all};
@@ -48,7 +49,7 @@ pub(crate) const NUMBER: &str = "number";
 /// The timeout for the rumor to reach all nodes.
 const RUMOR_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long the program waits for the next of its nodes to end once it has told them to stop.
+/// How long the program waits for the next of its nodes to end once it has killed them.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The least time between two comparisons of gossip, in milliseconds. It is the default of every group.
@@ -128,7 +129,7 @@ pub(super) async fn run(mut args: UpArgs, outputs: &Outputs) -> Ended {
     let out = &outputs.out;
     // once this program stops the nodes, their ends are not reported
     let stopping = Arc::new(AtomicBool::new(false));
-    let (ended, ends) = watch::channel(0_usize);
+    let (ended, ends) = watch::channel(());
     let expected = stopping.clone();
     let report = out.clone();
     let json = args.json;
@@ -144,13 +145,14 @@ pub(super) async fn run(mut args: UpArgs, outputs: &Outputs) -> Ended {
     // experiments are what these nodes are for
     config.chaos = true;
     config.settings.membership = membership::Settings::off();
-    let builder = node::builder(config, outputs).port(0).service(counter);
+    let children = RunningChildren::default();
+    let builder = node::builder(config, outputs).port(0).service(counter).list_children_in(children.clone());
     let builder = builder.child_argument(format!("--kept-links={kept_links}"));
     let pace =
         probe_interval(args.nodes, cores()).map(|interval| format!("--probe-interval={}ms", interval.as_millis()));
     let builder = pace.into_iter().fold(builder, chinwag::Builder::child_argument);
     let builder = builder.on_child_exit(move |exit| {
-        ended.send_modify(|ended| *ended += 1);
+        ended.send_replace(());
         if !expected.load(Ordering::Acquire) {
             if json { log::warn!(target: "chinwag::node", peer:% = exit.node; "{exit}") } else { report.line(exit) }
         }
@@ -175,7 +177,7 @@ pub(super) async fn run(mut args: UpArgs, outputs: &Outputs) -> Ended {
         cause = ending.wanted() => Err(cause),
     };
     stopping.store(true, Ordering::Release);
-    stop_all(&asking, ends).await;
+    stop_all(&asking, &children, ends).await;
     match ended {
         Err(cause) => Ended::By(cause),
         Ok(Ok(true)) => ExitCode::SUCCESS.into(),
@@ -351,20 +353,12 @@ async fn views(asking: &Node, gid: &str, nodes: &[NodeAddr]) -> String {
     }
 }
 
-/// Stops every node that this one has started, waits until they are gone, and stops this one. `ends` counts those that have ended.
-async fn stop_all(asking: &Node, mut ends: watch::Receiver<usize>) {
-    let all = asking.groups().get("all").await.unwrap_or_default();
-    let others: Vec<&NodeAddr> =
-        all.iter().map(|(_, member)| &member.node).filter(|node| !node.is_same_node(asking.addr())).collect();
-    // Each node first forgets the others, because they need no farewell. A node that has ended needs neither call, and one that does
-    // not answer ends with this program.
-    let forget = Call::new(Gid::local(), "groups", "put", vec!["all".into(), Object::new().into()]);
-    for call in [forget, Call::new(Gid::local(), "status", "stop", Vec::new())] {
-        join_all(others.iter().map(|other| asking.call_on(other, call.clone()))).await;
-    }
-    while *ends.borrow_and_update() < others.len() && matches!(timeout(STOP_TIMEOUT, ends.changed()).await, Ok(Ok(())))
-    {
-    }
+/// Kills every node that this one has started, waits until they are gone, and stops this one. `ends` changes with each end.
+///
+/// The nodes store nothing. In an orderly stop, each would remove every other one, which takes long among a thousand.
+async fn stop_all(asking: &Node, children: &RunningChildren, mut ends: watch::Receiver<()>) {
+    children.kill();
+    while !children.list().is_empty() && matches!(timeout(STOP_TIMEOUT, ends.changed()).await, Ok(Ok(()))) {}
     asking.stop().await;
 }
 

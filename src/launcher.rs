@@ -42,7 +42,7 @@ use futures_util::FutureExt;
 use tokio::{
     io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader},
     process::{Child, ChildStdin, Command},
-    sync::oneshot,
+    sync::{Notify, oneshot},
     time::timeout,
 };
 
@@ -106,7 +106,10 @@ impl fmt::Display for ChildExit {
 /// The spawned nodes that are up, as far as their parent has seen. The list outlasts that node.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
-pub struct RunningChildren(Arc<Mutex<AddressesByProcess>>);
+pub struct RunningChildren {
+    addresses: Arc<Mutex<AddressesByProcess>>,
+    killing: Arc<Notify>,
+}
 
 type AddressesByProcess = BTreeMap<Option<u32>, NodeAddr>;
 
@@ -116,8 +119,13 @@ impl RunningChildren {
         self.lock().values().cloned().collect()
     }
 
+    /// Kills them, and those that are still starting. This needs their parent to run.
+    pub fn kill(&self) {
+        self.killing.notify_waiters();
+    }
+
     fn lock(&self) -> MutexGuard<'_, AddressesByProcess> {
-        self.0.lock()
+        self.addresses.lock()
     }
 }
 
@@ -405,6 +413,7 @@ async fn attend(
         tokio::join!(printed, logged);
     });
     let mut feeding = std::pin::pin!(feeding);
+    let mut killing = std::pin::pin!(running.killing.notified().fuse());
     let mut heard = false;
     let mut fed = false;
     let mut told = false;
@@ -424,6 +433,7 @@ async fn attend(
                     Err(_) => {}
                 }
             }
+            () = &mut killing => drop(child.start_kill()),
             () = &mut listening, if !heard => heard = true,
             () = &mut feeding, if !fed => fed = true,
             status = child.wait() => break status,
