@@ -19,7 +19,7 @@
 use std::{cell::RefCell, collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
 use chinwag_protocol::{
-    call::{Call, CallError, ErrorKind, MAX_DEADLINE},
+    call::{Call, CallError, MAX_DEADLINE},
     envelope,
     identity::{Gid, NodeAddr},
     lifecycle::{Acknowledgement, DELIVERY_TIME},
@@ -44,9 +44,12 @@ use crate::{
 /// How many members are asked at a time. A guess.
 const MAX_CONCURRENT_CALLS: usize = 128;
 
-/// How long a member may first take to acknowledge, and the pause before it is asked again. Both are guesses.
+/// How long a member may take to answer, and the pause before it is asked again. Both are guesses.
 const ANSWER_TIME: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How often the node checks that a member still answers while that member delivers its messages. A guess.
+const PING_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long the node still takes sends after the last answer of a handler, which may have left work to a future or to a plain address of
 /// actix. The node sees neither. A guess.
@@ -86,8 +89,34 @@ pub(super) async fn announce(
     let unheard = Caller::new(wiring.clone()).unreachable().await;
     let members = all.iter().filter(|(_, member)| member.nid != state.nid && !unheard.contains(&member.nid));
     let members = members.map(|(_, member)| member.node.bare()).collect();
-    let noted = |member: &NodeAddr| acknowledged.0.borrow_mut().push(member.clone());
-    ask_all(state, members, Acknowledgement::Announced, |what| progress.waits_for(what), noted).await;
+    let announce_to = async |member: &NodeAddr| {
+        tokio::select! {
+            biased;
+            answer = ask(state, member, Acknowledgement::Announced) => {
+                if answer.is_ok() {
+                    acknowledged.0.borrow_mut().push(member.clone());
+                }
+            }
+            () = watch_sender(state, &wiring.stage, member) => {}
+        }
+    };
+    ask_all(members, announce_to, |what| progress.waits_for(what)).await;
+}
+
+/// Tells the stage whenever a member answers although it has not acknowledged, which means that it still delivers messages. Ends once
+/// it is no member.
+async fn watch_sender(state: &NodeState, stage: &Stage, member: &NodeAddr) {
+    let ping = Call::new(Gid::local(), "status", "get", vec!["sid".into()]);
+    while is_member(state, member) {
+        state.clock.sleep(PING_INTERVAL).await;
+        if state.call(member, ping.clone(), ANSWER_TIME).await.is_ok() {
+            stage.note_busy_sender();
+        }
+    }
+}
+
+fn is_member(state: &NodeState, node: &NodeAddr) -> bool {
+    state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.contains(&node.key()))
 }
 
 /// Refuses further calls, and waits for those under way in both directions, and for the one-way messages that have yet to leave.
@@ -108,7 +137,8 @@ pub(super) async fn finish_calls(
     };
     let finishing = async {
         waits_for(HANDLERS.to_owned());
-        let answered = ask_all(state, acknowledged.0.take(), Acknowledgement::Answered, waits_for, |_| {});
+        let ask_for_answers = async |member: &NodeAddr| drop(ask(state, member, Acknowledgement::Answered).await);
+        let answered = ask_all(acknowledged.0.take(), ask_for_answers, waits_for);
         let answered = answered.map(|()| waits_for(HANDLERS.to_owned()));
         join(answered, finish_work(state, wiring)).await;
         waits_for("the answers to the calls that this program has made".to_owned());
@@ -184,42 +214,33 @@ async fn until_idle(state: &NodeState, stage: &Stage) {
     }
 }
 
-/// Asks members until each has acknowledged or is gone. `noted` gets those that have.
-async fn ask_all(
-    state: &NodeState,
-    members: Vec<NodeAddr>,
-    asked: Acknowledgement,
-    waits_for: impl Fn(String),
-    noted: impl Fn(&NodeAddr),
-) {
+/// Runs `ask_one` for each member, and reports which ones it still waits for.
+async fn ask_all(members: Vec<NodeAddr>, ask_one: impl AsyncFn(&NodeAddr), waits_for: impl Fn(String)) {
     let mut awaited: BTreeSet<String> = members.iter().map(NodeAddr::to_string).collect();
-    let asking = stream::iter(members).map(async |member| (ask(state, &member, asked).await, member));
+    let asking = stream::iter(members).map(async |member| {
+        ask_one(&member).await;
+        member
+    });
     let mut answers = asking.buffer_unordered(MAX_CONCURRENT_CALLS);
     while let Some(first) = awaited.first() {
         waits_for(format!("the acknowledgement of {first}{}", and_more(awaited.len())));
-        let Some((answer, member)) = answers.next().await else { return };
+        let Some(member) = answers.next().await else { return };
         awaited.remove(&member.to_string());
-        if answer.is_ok() {
-            noted(&member);
-        }
     }
 }
 
+/// Asks a member until it has acknowledged or is gone.
 async fn ask(state: &NodeState, member: &NodeAddr, asked: Acknowledgement) -> Result<(), CallError> {
     let request = envelope::seal(&Gid::all(), &state.nid, &asked).as_blob().unwrap_or_default();
     let call = Call::new(Gid::local(), "comm", "drain", vec![Packed::from(request).to_text()]);
-    let is_member = || state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.contains(&member.key()));
-    let mut answer_time = ANSWER_TIME;
+    // The lifecycle ends the wait for an announcement. A further question would wait for the member's later messages, too.
+    let answer_time = if asked == Acknowledgement::Announced { MAX_DEADLINE } else { ANSWER_TIME };
     loop {
         let Err(why) = state.call(member, call.clone(), answer_time).await else { return Ok(()) };
-        // each question waits for the backlog that the member has at that moment, which a steady sender keeps up
-        if asked == Acknowledgement::Announced && why.kind == ErrorKind::DeadlineExceeded {
-            answer_time = (2 * answer_time).min(MAX_DEADLINE);
-        }
         match Outcome::of_error(&why) {
             // a reference node lacks the method, and chooses no members by their facts
             Outcome::Unsupported | Outcome::Refused | Outcome::Ending => return Err(why),
-            _ if !is_member() => return Err(why),
+            _ if !is_member(state, member) => return Err(why),
             _ => state.clock.sleep(RETRY_INTERVAL).await,
         }
     }

@@ -76,8 +76,8 @@ pub struct Settings {
     /// The time that a drain has after that delay. Raise it for handlers or sessions that need longer, together with the grace
     /// period of your service manager. Range: up to 10 minutes. Default: 8.5 s.
     pub drain_timeout: Duration,
-    /// A drain goes on beyond that time while keys work off their mailboxes or their states leave, for at most this long in all. Range: up
-    /// to 10 minutes. Default: 5 minutes.
+    /// A drain goes on beyond that time while keys or singletons work off their messages or their states leave, for at most this long in
+    /// all. Range: up to 10 minutes. Default: 5 minutes.
     pub longest_drain: Duration,
     /// The number of nodes that this node has spawned with `status.spawn` and that run. These may spawn
     /// [fewer](Settings::grandchildren). Range: from 0, which spawns none. Default: 1,024, about as many as a small machine holds.

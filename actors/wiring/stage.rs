@@ -51,6 +51,8 @@ pub(crate) struct Stage {
     has_had_last_words: AtomicBool,
     progress: Notify,
     backlog: Notify,
+    /// Whether a member has been found to deliver messages since the last report of a backlog.
+    has_busy_sender: AtomicBool,
     /// Notified when the node begins to refuse something.
     refusals: Notify,
 }
@@ -75,6 +77,7 @@ impl Stage {
             has_had_last_words: false.into(),
             progress: Notify::new(),
             backlog: Notify::new(),
+            has_busy_sender: false.into(),
             refusals: Notify::new(),
         }
     }
@@ -146,9 +149,18 @@ impl Stage {
         self.progress.notify_one();
     }
 
-    /// Takes the report that such a state waits for a backlog, a part of which may still be at its senders.
+    /// Takes the report that such a state waits for a backlog. A drain waits for more of that only from members that still answer.
     pub(crate) fn note_backlog(&self) {
-        self.backlog.notify_one();
+        if self.has_busy_sender.swap(false, Ordering::Relaxed) {
+            self.backlog.notify_one();
+        } else {
+            self.note_progress();
+        }
+    }
+
+    /// Takes the report that a member answers, and has yet to deliver the messages that it had when it heard of the drain.
+    pub(crate) fn note_busy_sender(&self) {
+        self.has_busy_sender.store(true, Ordering::Relaxed);
     }
 
     /// Waits for one of these reports.

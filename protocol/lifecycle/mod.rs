@@ -405,13 +405,14 @@ impl Lifecycle {
         }
     }
 
-    /// Gives the members more time to deliver a backlog. Half of the longest drain remains for the steps that follow.
+    /// Gives the members more time to deliver a backlog. At least half of the longest drain remains for the steps that follow.
     fn extend_announcement(&mut self, now: Duration) {
         let mut busy_until = now;
         if let Some(departure) = &mut self.departure
             && self.running.contains_key(&Task::Announce)
         {
-            let wanted = (now + ANNOUNCING).min(departure.began + self.longest_drain / 2);
+            let longest = (self.longest_drain / 2).min(self.longest_drain.saturating_sub(TIME_AFTER_PROGRESS));
+            let wanted = (now + ANNOUNCING).min(departure.began + longest);
             departure.announced_by = departure.announced_by.max(wanted);
             busy_until = departure.announced_by;
         }

@@ -151,7 +151,7 @@ fn a_sender_that_keeps_up_a_backlog_for_one_instance_of_a_singleton_does_not_hol
         let draining = async {
             net.advance(SECOND).await;
             net.drain(host);
-            net.until_ended(host, 120 * SECOND).await
+            net.until_ended(host, 60 * SECOND).await
         };
         let has_ended = tokio::select! {
             biased;
