@@ -131,7 +131,7 @@ impl<'de> Deserializer<'de> for WalkedValue<'_, '_> {
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Converted<V::Value> {
         if name == VALUE {
             let value = self.extract()?;
-            return passage::between_ours(|| visitor.visit_newtype_struct(ValueAsBytes(&passage::write(&value)?)));
+            return passage::within_thread(|| visitor.visit_newtype_struct(ValueAsBytes(&passage::write(&value)?)));
         }
         if name == RAW {
             return visit_raw(

@@ -1,7 +1,7 @@
 //! How a [`Value`] passes unchanged through serde, whose data model has no place for it: as bytes.
 //!
 //! The bytes are its typed form. Writing and parsing that takes many times as long as all else that a service does with a large value. So
-//! if both sides are ours, the bytes are empty, and the value waits in a slot of the thread. The slot is empty between two passages.
+//! if both sides are ours, the bytes are empty, and the value waits in a slot of the thread.
 
 use std::cell::Cell;
 
@@ -12,7 +12,7 @@ use crate::{
     wire,
 };
 
-/// The length of the longest text as which a value passes through a type, in bytes. A message of the largest size that
+/// The length of the longest typed form as which a value passes through a type, in bytes. A message of the largest size that
 /// has no references passes: a million values in plain form take about 70 MB in typed form.
 pub(crate) const PASSAGE: usize = 128 << 20;
 
@@ -30,7 +30,7 @@ thread_local! {
 }
 
 /// Runs one passage whose bytes go from [`write()`] to [`read`], and nowhere else.
-pub(super) fn between_ours<T>(pass: impl FnOnce() -> T) -> T {
+pub(super) fn within_thread<T>(pass: impl FnOnce() -> T) -> T {
     SLOT.set(Slot::Open);
     let passed = pass();
     SLOT.set(Slot::Empty);
@@ -40,8 +40,7 @@ pub(super) fn between_ours<T>(pass: impl FnOnce() -> T) -> T {
 /// Returns the bytes that stand for a value.
 pub(super) fn write(value: &Value) -> Result<Vec<u8>, ConversionError> {
     let Limits { depth, mut values, .. } = Limits::default();
-    // the typed form checks the references, and names the limit that a value exceeds
-    if matches!(SLOT.take(), Slot::Open) && is_tree_within(value, depth, &mut values) {
+    if matches!(SLOT.take(), Slot::Open) && is_unchanged_by_wire(value, depth, &mut values) {
         SLOT.set(Slot::Filled(value.clone()));
         return Ok(Vec::new());
     }
@@ -58,15 +57,20 @@ pub(super) fn read(bytes: &[u8]) -> Result<Value, ConversionError> {
     }
 }
 
-/// Returns whether a value has no references and no errors, fewer levels than `depth`, and at most as many values as are `left`.
-fn is_tree_within(value: &Value, depth: usize, left: &mut usize) -> bool {
-    let holes = if let Value::Array(array) = value { array.len() - array.iter().flatten().count() } else { 0 };
-    let (Some(below @ 1..), Some(rest)) = (depth.checked_sub(1), left.checked_sub(1 + holes)) else { return false };
-    *left = rest;
+/// Returns whether the typed form would certainly return a value as it is. That needs fewer levels than `depth`, and at most as many values
+/// as are `left`. The typed form checks references, drops the holes at the end of an array, and has no -0.
+fn is_unchanged_by_wire(value: &Value, depth: usize, left: &mut usize) -> bool {
+    if depth < 2 || *left == 0 {
+        return false;
+    }
+    *left -= 1;
     match value {
         Value::Reference(_) | Value::Error(_) => false,
-        Value::Array(array) => array.iter().flatten().all(|element| is_tree_within(element, below, left)),
-        Value::Object(object) => object.values().all(|member| is_tree_within(member, below, left)),
+        Value::Number(number) => *number != 0.0 || number.is_sign_positive(),
+        Value::Array(array) => {
+            array.iter().all(|slot| slot.is_some_and(|element| is_unchanged_by_wire(element, depth - 1, left)))
+        }
+        Value::Object(object) => object.values().all(|member| is_unchanged_by_wire(member, depth - 1, left)),
         _ => true,
     }
 }

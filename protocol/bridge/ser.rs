@@ -107,7 +107,7 @@ impl ser::Serializer for ToValue {
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Made {
         match name {
-            VALUE => passage::between_ours(|| value.serialize(ValueFromBytes)),
+            VALUE => passage::within_thread(|| value.serialize(ValueFromBytes)),
             FUNCTION => restore(value.serialize(self)?, |text| Ok(Function::new(text.as_str()).into())),
             BIGINT => {
                 restore(value.serialize(self)?, |text| text.parse().map(Value::BigInt).map_err(ser::Error::custom))
