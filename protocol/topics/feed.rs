@@ -210,6 +210,9 @@ impl Feed {
     }
 
     fn enqueue(&mut self, item: Item) {
+        if let Some(Item::Messages(_, last)) = self.queue.back_mut() {
+            last.close();
+        }
         self.bytes += item.bytes();
         self.queue.push_back(item);
     }

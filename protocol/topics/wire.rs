@@ -117,7 +117,7 @@ impl Run {
     /// The bytes from which on a run takes no more. Its last message keeps all of them in memory until the subscriber has taken it. A guess.
     const MAX_BYTES: usize = 8 << 10;
 
-    /// A run with this many messages will probably fill up, so its buffer then grows only once. A guess.
+    /// A run with this many messages will probably fill up, so its buffer then gets room for a full run of such messages. A guess.
     const STREAMING_COUNT: usize = 5;
 
     pub(super) const fn of(first: Packed) -> Run {
@@ -136,13 +136,19 @@ impl Run {
         }
         if self.count == Run::STREAMING_COUNT {
             let full_size = self.further.len() * Run::MAX_COUNT / (self.count - 1);
-            self.further
-                .reserve_exact(full_size.min(Run::MAX_BYTES + message.len() + 2).saturating_sub(self.further.len()));
+            self.further.reserve_exact(
+                full_size.min(Run::MAX_BYTES + message.len() + size_of::<u16>()).saturating_sub(self.further.len()),
+            );
         }
         self.further.extend_from_slice(&(message.len() as u16).to_le_bytes());
         self.further.extend_from_slice(message);
         self.count += 1;
         true
+    }
+
+    /// Frees the room for further messages, which is not charged.
+    pub(super) fn close(&mut self) {
+        self.further.shrink_to_fit();
     }
 
     /// Iterates over the messages, which share the buffer.
