@@ -18,7 +18,7 @@ use std::{
     fmt,
 };
 
-use foldhash::fast::FixedState;
+use foldhash::fast::RandomState;
 
 use crate::call::Client;
 
@@ -45,8 +45,8 @@ pub struct Pool {
     held: usize,
     places: Vec<(Client, usize)>,
     vacant: Vec<usize>,
-    /// What each client holds that holds anything.
-    shares: HashMap<Client, usize, FixedState>,
+    /// What each client holds that holds anything. Nothing lists them, so the seed of the hashes has no effect on a simulation.
+    shares: HashMap<Client, usize, RandomState>,
 }
 
 /// What a client holds of a pool.
@@ -87,9 +87,8 @@ impl std::error::Error for Refused {}
 
 impl Pool {
     /// Creates a pool of this size.
-    pub const fn new(most: usize) -> Pool {
-        let shares = HashMap::with_hasher(FixedState::with_seed(0));
-        Pool { most, held: 0, places: Vec::new(), vacant: Vec::new(), shares }
+    pub fn new(most: usize) -> Pool {
+        Pool { most, held: 0, places: Vec::new(), vacant: Vec::new(), shares: HashMap::default() }
     }
 
     /// Takes an amount for a client.

@@ -43,7 +43,7 @@ pub struct Waits;
 
 impl<T> Turns<T> {
     /// Does at most `most` pieces of work at a time.
-    pub const fn new(most: usize) -> Turns<T> {
+    pub fn new(most: usize) -> Turns<T> {
         Turns { running: Pool::new(most), waiting: BTreeMap::new(), last: Client::NODE }
     }
 
