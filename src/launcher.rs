@@ -119,7 +119,7 @@ impl RunningChildren {
         self.lock().values().cloned().collect()
     }
 
-    /// Kills them, and those that are still starting. This needs their parent to run.
+    /// Lets their parent kill them, if it still runs.
     pub fn kill(&self) {
         self.killing.notify_waiters();
     }

@@ -41,7 +41,9 @@ fn tip_for_habit(error: &clap::Error) -> Option<&'static str> {
         ErrorKind::InvalidSubcommand if word(ContextKind::InvalidSubcommand).ends_with(".js") => {
             Some("`chinwag run FILE` runs a script")
         }
-        ErrorKind::UnknownArgument if word(ContextKind::InvalidArg) == "--port" => {
+        ErrorKind::UnknownArgument
+            if word(ContextKind::InvalidArg) == "--port" && error.get(ContextKind::SuggestedArg).is_none() =>
+        {
             Some("a command for a running node takes --connect HOST:PORT")
         }
         _ => None,

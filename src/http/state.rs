@@ -77,6 +77,7 @@ pub(crate) struct ServerState {
 impl ServerState {
     /// The state of a node that has answered no requests.
     pub(crate) fn new(hosts: Hosts, gate: Gate, limits: Limits, sid: Sid, settings: &Settings) -> ServerState {
+        let connections = settings.connections.max(Settings::MIN_CONNECTIONS);
         let files = crate::files::most_open().unwrap_or(usize::MAX);
         let three_quarters = |all: usize| all - all / 4;
         ServerState {
@@ -88,8 +89,8 @@ impl ServerState {
             ids: format!("{sid}-"),
             under_way: Work::default(),
             longest: settings.longest_deadline.min(MAX_DEADLINE),
-            connections: (Arc::default(), settings.connections.max(Settings::MIN_CONNECTIONS)),
-            streams: (AtomicUsize::new(0), three_quarters(settings.connections.min(three_quarters(files)))),
+            connections: (Arc::default(), connections),
+            streams: (AtomicUsize::new(0), three_quarters(connections.min(three_quarters(files)))),
             streams_slow_publishers: settings.streams_slow_publishers,
             stall_time: settings.stall_time,
             closed: AtomicBool::new(false),

@@ -214,7 +214,7 @@ struct Life<A: Actor<Context = Context<A>>> {
     awaited_by: Option<Arc<Stage>>,
 }
 
-/// An instance that has been constructed, and its ways to its host.
+/// An instance that has been constructed, with the means to talk to its host.
 struct Begun<A: Actor<Context = Context<A>>> {
     life: Life<A>,
     wiring: Arc<NodeWiring>,
