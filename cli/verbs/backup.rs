@@ -193,7 +193,7 @@ pub(super) async fn import(ImportArgs { gid, file, sealed, write, connect }: Imp
     note(&format!("imported {} into {gid}", counted(records.len() as u64, "record")));
     if records.iter().any(|record| record.lacks_shares) {
         note(
-            "the file has counters without shares; if a member that is away returns with its own copy of them, import it again",
+            &"the file has counters without shares; if a member that is away returns with its own copy of them, import it again",
         );
     }
     Ok(())
