@@ -129,7 +129,7 @@ fn a_value_passes_through_a_type_without_a_copy_and_within_the_limits() {
     let typed = postcard::to_vec(&text).unwrap();
     assert_eq!(postcard::from_bytes::<Value>(&typed).unwrap(), text);
 
-    let most = crate::value::Limits::default().depth;
+    let most = Limits::default().depth;
     for depth in most - 2..most + 2 {
         let deep = (0..depth).fold(Value::Null, |inner, _| vec![inner].into());
         let is_readable = postcard::to_vec(&deep).is_ok_and(|typed| postcard::from_bytes::<Value>(&typed).is_ok());
