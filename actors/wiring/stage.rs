@@ -149,7 +149,7 @@ impl Stage {
         self.progress.notify_one();
     }
 
-    /// Takes the report that such a state waits for a backlog. A drain waits for more of that only from members that still answer.
+    /// Takes such a report of an actor whose senders keep a part of its backlog. A drain waits for that from members that still answer.
     pub(crate) fn note_backlog(&self) {
         if self.has_busy_sender.swap(false, Ordering::Relaxed) {
             self.backlog.notify_one();

@@ -75,10 +75,10 @@ pub type Term = singleton::Term<Nid>;
 ///
 /// # Drains
 ///
-/// A drain fails no call on a singleton, and loses none of its messages, if the members know of another candidate. A candidate is a member
-/// that has called [`start`](Singleton::start). The instance works off its mailbox. Messages by `any` and `by_key` wait for the next
-/// instance: calls within their deadlines, and other messages while there is a candidate. At most 4,096 calls of a node wait, or
-/// `Settings::calls_waiting_for_a_peer`, and further ones fail with `Busy`.
+/// A drain that ends in its time fails no call on a singleton, and loses none of its messages, if the members know of another candidate.
+/// A candidate is a member that has called [`start`](Singleton::start). The instance works off its mailbox. Messages by `any` and `by_key`
+/// wait for the next instance: calls within their deadlines, and other messages while there is a candidate. At most 4,096 calls of a node
+/// wait, or `Settings::calls_waiting_for_a_peer`, and further ones fail with `Busy`.
 ///
 /// The instance of the last candidate answers the last calls of its drain. A backlog delays the waiting calls, and has to fit into the time
 /// of the drain. The drain reports the messages that are left. Let a busy singleton catch up between two drains.
@@ -294,7 +294,8 @@ impl<A: Actor<Context = actix::Context<A>>> Singleton<A> {
     /// candidate, is lost, too. The log and the result of the drain say so.
     ///
     /// A drain goes on for up to five minutes while the instance works off its backlog, and takes what is still at the senders for
-    /// the first half of that time. Calls wait for the next instance meanwhile, within their deadlines.
+    /// the first half of that time. Calls wait for the next instance meanwhile, within their deadlines. If the instance answers no message
+    /// for 6 s, the drain can end without its state.
     ///
     /// If no candidate can read a state, one keeps its bytes, and passes them on in its own drain. No instance starts meanwhile, and messages
     /// fail with the reason. A call of the method `dropUnreadable` gives the state up.

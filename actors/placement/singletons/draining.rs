@@ -67,14 +67,8 @@ async fn report_progress(wiring: Arc<NodeWiring>, gid: Gid, offer: AnyOffer) {
     loop {
         let earlier = instance.answered();
         wiring.time.clock.sleep(PROGRESS_INTERVAL).await;
-        if instance.answered() == earlier || !has_successor(&wiring, &gid, offer.name()) {
-            continue;
-        }
-        // Senders keep what exceeds their credit, and acknowledge the drain only once all of it has arrived.
-        if instance.in_inbox.get().is_some_and(|letters| letters.unfinished() > 0) {
+        if instance.answered() != earlier && has_successor(&wiring, &gid, offer.name()) {
             wiring.stage.note_backlog();
-        } else {
-            wiring.stage.note_progress();
         }
     }
 }

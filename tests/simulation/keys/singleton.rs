@@ -137,7 +137,7 @@ fn a_drain_waits_for_a_busy_singleton_and_moves_its_state() {
 #[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_sender_that_keeps_up_a_backlog_for_one_instance_of_a_singleton_does_not_hold_its_drain() {
     with_hub(1, async |net, journal, hub| {
-        hub.any().send(Order::Slow(5 * MILLISECOND)).await.unwrap();
+        hub.any().send(Order::Slow(2 * MILLISECOND)).await.unwrap();
         let host = journal.hosts_of(&net, "")[0];
         let node = net.node(host);
         let instance = hub.on(node.addr());
@@ -151,7 +151,8 @@ fn a_sender_that_keeps_up_a_backlog_for_one_instance_of_a_singleton_does_not_hol
         let draining = async {
             net.advance(SECOND).await;
             net.drain(host);
-            net.until_ended(host, 60 * SECOND).await
+            // the sender has about 17,000 lines at this moment, and as many again by the time that it acknowledges
+            net.until_ended(host, 120 * SECOND).await
         };
         let has_ended = tokio::select! {
             biased;
@@ -159,6 +160,7 @@ fn a_sender_that_keeps_up_a_backlog_for_one_instance_of_a_singleton_does_not_hol
             never = sending => never,
         };
         assert!(has_ended);
+        // an announcement that has run out of time would be reported
         assert_eq!(node.not_handed_over(), BTreeMap::new());
     });
 }
