@@ -179,7 +179,9 @@ fn a_drain_beside_a_slow_member_gives_the_others_all_and_ends_the_call_that_wait
         assert!(net.until(5 * SECOND, |_| sinks[1].has_all(accepted) && sinks[2].has_all(accepted)).await);
         sinks[3].pause(0);
         net.advance(MINUTE).await;
-        assert!(sinks[3].has_all(accepted) || net.skipped(3) > 0, "{} of {accepted}", sinks[3].count());
+        let in_gaps = failures(&net.node(3), "rumor", "gap").await as usize;
+        assert_eq!(sinks[3].count() + in_gaps, accepted);
+        assert!(sinks[3].got().is_sorted_by(|earlier, later| earlier < later));
     });
 }
 
