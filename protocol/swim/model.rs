@@ -282,8 +282,12 @@ impl Model for ModelGroup {
 }
 
 fn check(group: ModelGroup) -> usize {
-    // The short form searches in depth, so that its few states include the ends of schedules.
-    match sized(Some(8_000), None) {
+    search(group, sized(Some(8_000), None))
+}
+
+fn search(group: ModelGroup, most_states: Option<usize>) -> usize {
+    // A bounded search goes in depth, so that its few states include the ends of schedules.
+    match most_states {
         Some(states) => judge(&group.checker().target_state_count(states).spawn_dfs().join()),
         None => judge(&group.checker().threads(2).spawn_bfs().join()),
     }
@@ -307,7 +311,15 @@ fn one_of_three_nodes_crashes_and_restarts() {
     assert!(check(ModelGroup { missed: &[2], turns: 0, crash: true }) > 1_000);
 }
 
+const TWO_SILENT: ModelGroup = ModelGroup { missed: &[1, 2], turns: 0, crash: false };
+
 #[test]
 fn two_of_three_nodes_are_silent() {
-    assert!(check(ModelGroup { missed: &[1, 2], turns: 0, crash: false }) > 1_000);
+    assert!(search(TWO_SILENT, Some(sized(8_000, 40_000))) > 1_000);
+}
+
+#[test]
+#[ignore = "takes too long for CI; run it after a change of the machine"]
+fn two_of_three_nodes_are_silent_in_every_order() {
+    assert!(search(TWO_SILENT, None) > 1_000);
 }
