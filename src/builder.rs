@@ -282,7 +282,8 @@ impl Builder {
         self
     }
 
-    /// Makes the node a candidate for a singleton from its start. The node has to start in the singleton's [group](Builder::group).
+    /// Makes the node a candidate for a singleton from its start, so the members learn of both together. The node has
+    /// to start in the singleton's [group](Builder::group).
     ///
     /// ```
     /// # struct Matchmaker(chinwag::Term);

@@ -98,7 +98,11 @@
 //! | when | use |
 //! |---|---|
 //! | The sender knows the type of the message, but not that of the actor. | [`Named`] and [`GroupActor`], with [`OneMember`] and [`AllMembers`] |
+//! | The name of the message is known only at run time. | [`Offer::handles`] and [`Group::actor`] |
 //! | Actors of several types take the same reply. | [`RemoteRecipient`] |
+//! | Your code expects an actix `Recipient`. | [`RemoteAddr::recipient`], [`OneMember::recipient`] |
+//! | You want the answers of all members reduced to one. | [`Offer::reduces`] and [`AllMembers::reduce`] |
+//! | Callers in other languages want a JSON schema. | `Offer::handles_described`, with the feature `schemars` |
 //! | A handler needs the deadline, the trace or the rights of its caller. | [`Scoped`] |
 //! | The program has no actors of its own. | [`Service`], with [`Scope`] |
 //! | The caller names a service and a method as text. | [`Group::call`], [`Remote`] |

@@ -133,10 +133,12 @@ impl Node {
 
     /// Returns a closure for [`HttpServer::on_connect`](actix_web::HttpServer::on_connect) of the server that serves the node.
     ///
-    /// Members keep connections open to each other. With this closure, the node probes a member at once when such a connection
-    /// closes, so it notices within milliseconds that the member's process has ended. Without it, the node notices with its next
-    /// probe, after a second or two. A node without a secret or TLS also asks the system for its caller's user only once for each
-    /// connection then, and not for each request.
+    /// Members keep connections open to each other. With this closure, the node probes a member at once when such a
+    /// connection closes, so it notices within milliseconds that the member's process has ended. Without it, the node
+    /// notices with its next probe, after a second or two. A node without a secret or TLS also asks the system for its
+    /// caller's user only once for each connection then, and not for each request.
+    ///
+    /// The closure also sets `TCP_NODELAY`. Without that, a quick answer can wait behind an earlier one.
     ///
     /// ```
     /// use actix_web::{App, HttpServer};

@@ -342,7 +342,8 @@ impl<M: RemoteMessage> GroupActor<M> {
     /// Spreads a message as [`gossip`](Self::gossip) does, in the same order, but waits only for room. A loop of these calls goes as fast
     /// as the network and the slowest member allow, at any distance.
     ///
-    /// A node that drains delivers the messages that it has accepted. One that fails later is logged and counted.
+    /// A node that drains delivers the messages that it has accepted. One that fails later is logged and counted. A
+    /// message that is still queued is lost if its node crashes.
     ///
     /// # Errors
     /// The message is not sent after [`ErrorKind::NoOffer`] if nobody offers the actor, [`ErrorKind::UnknownMethod`] if nobody has the

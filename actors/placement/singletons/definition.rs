@@ -40,6 +40,8 @@ use crate::{
 
 /// The term of an instance of a singleton. Later instances have greater terms, as far as the members can know.
 ///
+/// A term consists of a `number` and the id of its node, `by`, and implements serde's traits.
+///
 /// ```
 /// # use chinwag_actors::prelude as chinwag;
 /// use chinwag::Term;
