@@ -87,7 +87,7 @@ const MAX_COPIES: usize = 16;
 #[must_use = "the tie breaks when this is dropped"]
 pub struct Tie(Side);
 
-/// The end of a [`Tie`] that can travel in a message, or in the state of a key.
+/// The end of a [`Tie`] that can travel in a message, or in the state of a key or a singleton.
 ///
 /// Once it has left in a message, dropping it leaves the tie whole. The tie then breaks unless a node reads the end within 30 s. Any other
 /// serialization, as for a snapshot, a map or a log line, has no effect on the tie, and writes an end that is broken.

@@ -130,7 +130,14 @@ impl<A> GroupAddr<A> {
     /// The actor of a key, if the members host [one for each](Group::per_key). Its first message starts it. The key is the text of
     /// any value, such as a number or a `Uuid`.
     ///
-    /// The address follows the key from host to host. It can travel in messages, and is equal to every other address of the key.
+    /// The address follows the key from host to host. It can travel in messages, and is equal to every other address of
+    /// the key. A message for a key is always serialized, also on the key's own host.
+    ///
+    /// [`monitor`](RemoteAddr::monitor) starts the instance, and fires when its state ends or is lost. A move does not
+    /// fire it. An address from `own_addr` names one instance instead, and ends with it.
+    ///
+    /// [`by_key`](Self::by_key) reaches the same instance, but converts a key that is not a string to its JSON text.
+    /// `any`, `all`, `gossip`, `spread` and `owner_of` fail with `Unsupported` on such actors.
     #[must_use]
     pub fn key(&self, key: impl fmt::Display) -> RemoteAddr<A> {
         self.0.group.key_addr(&self.0.name, key.to_string().into())

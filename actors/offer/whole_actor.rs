@@ -329,8 +329,9 @@ impl<A> RemoteAddr<A> {
         self.0.to.key.as_ref().map(|key| key.name.key.as_str())
     }
 
-    /// Returns an address of the same key whose messages and monitors do not start it. If the key does not run, a call fails with
-    /// [`NoOffer`](chinwag_protocol::call::ErrorKind::NoOffer), and a one-way message is counted as lost. Any other address is returned as it is.
+    /// Returns an address of the same key whose messages and monitors do not start it. If the key does not run, or
+    /// stops before the call, a call fails with [`NoOffer`](chinwag_protocol::call::ErrorKind::NoOffer) and the code
+    /// `KEY_NOT_RUNNING`, and a one-way message is counted as lost. Any other address is returned as it is.
     #[must_use]
     pub fn if_running(&self) -> RemoteAddr<A> {
         RemoteAddr(self.0.if_running(), PhantomData)

@@ -24,9 +24,17 @@ const MAX_DEPTH: usize = 127;
 pub trait PerKeyExt {
     /// Keeps the state of each key in a store. The state is the actor itself, as JSON of at most [`MAX_BYTES`](crate::MAX_BYTES).
     ///
-    /// An instance starts with the stored state, and the constructor runs only if there is none. The state is saved within a second of a
-    /// change, and before the instance stops or moves. [`Stored`](crate::Stored) lets a handler wait for a save, set an alarm, or delete the
-    /// state. The page "Keys with a store" of the manual has the guarantees.
+    /// An instance starts with the stored state, and the constructor runs only if there is none. The state is saved
+    /// within a second of a change, and before the instance stops or moves. [`Stored`](crate::Stored) lets a handler
+    /// wait for a save, set an alarm, or delete the state. The page "Keys with a store" of the manual has the
+    /// guarantees.
+    ///
+    /// A save can come while the actor waits in its context, so keep the state whole across a wait. Saves begin once
+    /// `started` and its waits are done. Until then, only a call of a method of [`Stored`](crate::Stored) saves.
+    ///
+    /// In JSON, `Some(None)` and `Some(())` return as `None`, and a map needs keys that are texts or numbers. A state
+    /// that is too large, has more than 127 levels or has a NaN is not saved. Its instance goes on, and `save` fails
+    /// with the reason. A key that is empty or contains NUL does not start.
     #[must_use = "a node hosts keys only after `start`"]
     fn stored(self, store: Store) -> Self;
 }

@@ -46,8 +46,10 @@ impl<A> GroupAddr<A> {
 }
 
 impl<A> RemoteAddr<A> {
-    /// Drops the state of this key if no host can [read](crate::offer::PerKey::moves_state) it, so that the next message starts the key anew. Any
-    /// other key or address stays as it is.
+    /// Drops the state of this key if no host can [read](crate::offer::PerKey::moves_state) it, so that the next
+    /// message starts the key anew. Any other key or address stays as it is.
+    ///
+    /// A state in a store is not deleted. The hosts only read it again, for example after you have repaired its row.
     ///
     /// # Errors
     /// [`NoOffer`](chinwag_protocol::call::ErrorKind::NoOffer) if the name has no host, and

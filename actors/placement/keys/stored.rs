@@ -27,7 +27,8 @@ pub trait Stored: Actor<Context = Context<Self>> {
     }
 
     /// Sets the key's one alarm, and saves the actor. The alarm starts the key if need be, and then runs
-    /// [`on_alarm`](crate::placement::keys::PerKey::on_alarm). It is never early. After a crash, it can run again.
+    /// [`on_alarm`](crate::placement::keys::PerKey::on_alarm). It is never early. It runs again if its host crashes
+    /// before the next save, and every few seconds if the closure panics.
     fn set_alarm(&self, delay: Duration) -> Confirmation {
         confirm(|saver| {
             saver.alarm.set(Some(Instant::now() + delay.min(MAX_DELAY)));
