@@ -63,6 +63,9 @@ impl<E: Entity> EntityRef<E> {
 
     /// Calls the entity. The call takes effect once, although it is repeated on other hosts until it has an answer.
     ///
+    /// The next host is tried once a host has been silent for 2 s. A host whose handlers are merely slow keeps its
+    /// keys.
+    ///
     /// # Errors
     /// [`CallError::performed`] says whether the call has taken effect. After `Unknown`, it may have, or may still do so. Use
     /// [`send_with_id`](EntityRef::send_with_id) for calls that you repeat then. An `Err` of the handler is part of the answer.
@@ -73,8 +76,9 @@ impl<E: Entity> EntityRef<E> {
         self.call(Envelope::new(&self.key, M::NAME, &message))
     }
 
-    /// Calls the entity once for `id`. A later call on this key with the same id gets the first answer, even if that is an `Err`,
-    /// and does not run. A key keeps its last 1,024 ids for 24 hours, and every id until the deadline of its call.
+    /// Calls the entity once for `id`. A later call on this key with the same id gets the first answer, even if that is
+    /// an `Err`, and does not run. A key keeps each such id for [10 minutes](crate::Entities::keep_ids_for), and its
+    /// last 1,024 ids for 24 hours.
     ///
     /// # Errors
     /// As [`send`](EntityRef::send), and `BadArgument` if the id is that of another type of message.
@@ -89,8 +93,8 @@ impl<E: Entity> EntityRef<E> {
         self.call(Envelope::new(&self.key, M::NAME, &message).map(|call| Envelope { id: Some(id.to_owned()), ..call }))
     }
 
-    /// Answers from the copy that the host has in memory, without the store and without waiting for other calls. **The answer can be
-    /// stale.** A host without a copy loads it.
+    /// Answers from the copy that the host has in memory, without the store and without waiting for other calls. **The
+    /// answer can be stale,** by up to [2 minutes](crate::Entities::idle_after). A host without a copy loads it.
     ///
     /// # Errors
     /// As [`send`](EntityRef::send), and `BadArgument` if the handler changes anything.
@@ -104,8 +108,9 @@ impl<E: Entity> EntityRef<E> {
         self.call(Envelope::new(&self.key, M::NAME, &message).map(|call| Envelope { is_cached: true, ..call }))
     }
 
-    /// Returns the answer of a message now, and again after each change of the state. The handler runs on committed states only, and must
-    /// change nothing. See [`Watch`].
+    /// Returns the answer of a message now, and again after each change of the state. The handler runs on committed
+    /// states only, and has a timeout of 2.5 s. It must not change the state, tell, publish or call other entities. See
+    /// [`Watch`].
     pub fn watch<M: Message>(&self, message: M) -> Watch<M::Reply>
     where
         E: Handle<M>,
@@ -115,7 +120,7 @@ impl<E: Entity> EntityRef<E> {
         )
     }
 
-    /// Deletes the state and the alarm. The next call finds the default.
+    /// Deletes the state and the alarm, even if the state cannot be read. The next call finds the default.
     ///
     /// # Errors
     /// As [`send`](EntityRef::send).
@@ -155,6 +160,9 @@ pub struct KindRef<E>(EntityRef<E>);
 
 impl<E: Entity> KindRef<E> {
     /// Lists the keys that begin with `prefix` and have a state, ordered by their bytes. The empty prefix lists all.
+    ///
+    /// An entity that has only sent messages has no state yet. A page costs the same in a table of any size, except
+    /// that the query has to skip the entities that were deleted within the last day.
     pub fn keys(&self, prefix: impl Into<String>) -> Keys<E> {
         Keys { hosts: self.0.clone(), prefix: prefix.into(), after: None, size: MAX_LISTED, has_ended: false }
     }

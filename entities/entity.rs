@@ -38,8 +38,9 @@ pub trait Entity: Default + Serialize + DeserializeOwned + 'static {
 
     /// Brings a state of any earlier version to this one. The default reads the JSON as it is.
     ///
-    /// The result is committed with the next call, and is never migrated to this version again. Until then, this can run several times on
-    /// the old state, for example for watches, so its result must depend on that state alone.
+    /// The result is committed with the next call, even one that only reads, and is never migrated to this version
+    /// again. Until then, this can run several times on the old state, for example for watches and cached reads, so its
+    /// result must depend on that state alone.
     ///
     /// # Errors
     /// If the state cannot be migrated. The call then fails with `Unsupported`, and the state stays as it is. A panic has the same effect.
@@ -71,7 +72,8 @@ pub trait Message: Serialize + DeserializeOwned + 'static {
 /// **A handler can run more than once for one call,** on a state that turns out to be outdated. Only one run is committed, but the I/O of
 /// each happens. Give such I/O an id, or do it in the handler of a message that you [`tell`](Other::tell).
 pub trait Handle<M: Message>: Entity {
-    /// Runs on the node's thread, and must not block it.
+    /// Runs on the node's thread, and must not block it, unless the kind has [a thread of its
+    /// own](crate::Entities::on_own_thread).
     fn handle(&mut self, message: M, context: &mut Context<Self>) -> impl Future<Output = M::Reply>;
 }
 
@@ -93,8 +95,8 @@ impl<E: Entity> Context<E> {
     /// Returns the resource of this type, which the host got from [`Entities::with`](crate::Entities::with).
     ///
     /// # Panics
-    /// If there is none. That is a fault of the host and no answer of the entity: the call fails with the name of the type, and a one-way
-    /// message waits until the host is repaired.
+    /// If there is none. That is a fault of the host and no answer of the entity: the call fails with `Unsupported` and
+    /// the name of the type, and a one-way message waits until the host is repaired.
     pub fn resource<R: Send + Sync + 'static>(&self) -> Arc<R> {
         self.try_resource().unwrap_or_else(|| {
             let why = format!(
@@ -145,8 +147,9 @@ impl<E: Entity> Context<E> {
         self.0.wanted.borrow_mut().alarm = Some(AlarmChange::Cancel);
     }
 
-    /// Cancels the delayed message to which this entity has given this [name](Other::tell_after_named). Returns whether there was one that
-    /// had not fallen due. Such a message never runs, once this handler is committed.
+    /// Cancels the delayed message to which this entity has given this [name](Other::tell_after_named). Returns whether
+    /// there was one that had not fallen due. Such a message never runs, once this handler is committed, and no longer
+    /// counts toward the limit of the outbox. If the handler returns an `Err`, the message is still sent.
     pub fn cancel_named(&mut self, name: impl AsRef<str>) -> bool {
         self.0.cancel(name.as_ref())
     }
@@ -180,8 +183,9 @@ impl<E: Entity> Other<E> {
     /// Sends a one-way message. It is committed with the state of the handler, and then takes effect once, after the earlier ones to the
     /// same entity. A key or a message that exceeds its limit, or that could not be read again, fails the call of the handler.
     ///
-    /// The message runs once, however late a host sends it again, and waits only for its own receiver. Messages that wait for a receiver
-    /// delay neither the calls to that receiver nor any timer.
+    /// The message runs once, however late a host sends it again, and waits only for its own receiver. Messages that
+    /// wait for a receiver delay no timer, and calls to that receiver take priority over them. A receiver that is
+    /// already handling one-way messages turns to the waiting calls after 100 ms.
     pub fn tell<M: Message>(&self, message: M)
     where
         E: Handle<M>,
@@ -195,7 +199,8 @@ impl<E: Entity> Other<E> {
     /// A call from outside fails with `LimitExceeded` if its entity would have more than 1,024 delayed messages or 4 MiB of them, and
     /// with `Unsupported` until the tables have been [upgraded](crate::Store::upgrade) to version 2.
     ///
-    /// A delayed message is as durable as any other, and is never early.
+    /// A delayed message is as durable as any other, and is never early. When it is due, it joins the queue for its
+    /// receiver, even while a handler of its sender awaits something.
     pub fn tell_after<M: Message>(&self, delay: Duration, message: M)
     where
         E: Handle<M>,
@@ -223,8 +228,13 @@ impl<E: Entity> Other<E> {
         self.effects.tell(E::KIND, Envelope::new(&self.key, M::NAME, message).and_then(check), delay, name);
     }
 
-    /// Calls the entity now, and waits for its answer. The call is **not undone** if the handler fails later. If the handler runs again
-    /// and makes the same call, it gets the first answer.
+    /// Calls the entity now, and waits for its answer. The call is **not undone** if the handler fails later. If the
+    /// handler runs again and makes the same call, it gets the first answer.
+    ///
+    /// A call with a different message is a new call. Two messages count as the same even if a `HashMap` or a `HashSet`
+    /// in them has another order.
+    ///
+    /// If two separate calls make two entities await each other, both are deadlocked until their deadline.
     ///
     /// # Errors
     /// `TooDeep` at once if the entity waits for this handler, and the errors of [`EntityRef::send`](crate::EntityRef::send).

@@ -110,14 +110,17 @@ impl<E: Entity> Entities<E> {
         Entities { memory: Some(bytes), ..self }
     }
 
-    /// Sets how many entities of this kind are woken in a second for alarms and delayed messages, on all hosts together.
-    /// Range: from 1. Default: 1,000.
+    /// Sets how many entities of this kind are woken in a second for alarms and delayed messages, on all hosts
+    /// together. Range: from 1. Default: 1,000.
+    ///
+    /// Messages that wait for a busy receiver or are retried do not count toward this rate.
     pub fn alarms_per_second(self, wakes_per_second: usize) -> Entities<E> {
         Entities { wakes_per_second: wakes_per_second.max(1), ..self }
     }
 
-    /// Sets the limit on the one-way messages of one handler, on those that wait in an entity, and on its delayed ones. The hard bound
-    /// for accepted work is 16 times as many. Each write of an entity writes all its messages. Range: 1 to 4,096. Default: 1,024.
+    /// Sets the limit on the one-way messages of one handler, on those that wait in an entity, and on its delayed ones.
+    /// The handler of a one-way message may fill the outbox to 8 times as many, and the hard bound for accepted work is
+    /// 16 times as many. Each write of an entity writes all its messages. Range: 1 to 4,096. Default: 1,024.
     ///
     /// Accepted work finishes even if outboxes are full, up to that hard bound.
     pub fn outbox_limit(self, messages: usize) -> Entities<E> {

@@ -199,9 +199,10 @@ pub struct ListedKey {
 /// The operations on one row must be linearizable, so a replica that lags cannot serve reads. A batch need not be atomic, and has no key
 /// twice. Results are in the order of the arguments.
 ///
-/// A backend with only the required methods has tables of version 1. For version 2, which the manual's page on upgrades compares
-/// with it, also implement [`tables_version`](Backend::tables_version), [`load_entries`](Backend::load_entries) and
-/// [`commit_with_entries`](Backend::commit_with_entries).
+/// A backend with only the required methods has tables of version 1. For version 2, which the manual's page on upgrades
+/// compares with it, also implement [`tables_version`](Backend::tables_version),
+/// [`load_entries`](Backend::load_entries) and [`commit_with_entries`](Backend::commit_with_entries). Listing keys
+/// needs [`list_keys`](Backend::list_keys).
 pub trait Backend: Send + Sync + 'static {
     /// Returns a number that all processes agree on that use the same data, and no others.
     fn id(&self) -> u64;

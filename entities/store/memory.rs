@@ -16,7 +16,10 @@ const BEGINNING: i64 = 1_893_456_000_000;
 /// How late a commit can still take effect after it has failed.
 const MAX_COMMIT_DELAY: Duration = Duration::from_secs(2);
 
-/// A store in memory that can be slow and can fail. It takes its time from tokio, and its chance from a seed. Clones share the rows.
+/// A store in memory that can be slow and can fail. It takes its time from tokio, and its chance from a seed. Clones
+/// share the rows.
+///
+/// Its clock begins on 1 January 2030.
 #[derive(Clone, Debug)]
 pub struct MemoryStore(Arc<Mutex<Memory>>);
 

@@ -49,9 +49,12 @@ impl Watcher {
 
 /// The answers of a message while an entity changes. Returned by [`EntityRef::watch`](crate::EntityRef::watch), and also a `Stream`.
 ///
-/// The first answer reflects every call that had returned before it was awaited. A watch may skip versions, never goes back, and always
-/// reaches the last one. An error stands in for an answer, for example while the store is away, and the watch goes on after it. Only a watch
-/// that is refused, because of its key or a limit, ends after its error.
+/// The first answer reflects every call that had returned before it was awaited. A watch may skip versions, never goes
+/// back, and always reaches the last one. A change of the state produces an answer even if that equals the previous
+/// one. After a deletion, the answer is that of the default state.
+///
+/// An error stands in for an answer if no host or store answers for about 10 s, or if the handler fails. The watch goes
+/// on after it. Only a watch that is refused, because of its key, its message or a limit, ends after its error.
 #[must_use = "the watch ends when this is dropped"]
 pub struct Watch<R>(BoxStream<'static, Result<Item, CallError>>, PhantomData<fn() -> R>);
 
