@@ -177,7 +177,8 @@ impl Swarm {
         self
     }
 
-    /// Sets the fewest nodes with which the application works. No day has fewer, and neither has a failure that was shrunk.
+    /// Sets the fewest nodes with which the application works. No day has fewer, and neither has a failure that was
+    /// shrunk. Without this, a shrunk failure or a day with [`Kind::Departures`] can have fewer than three.
     pub fn min_nodes(mut self, least: usize) -> Swarm {
         self.min_nodes = least;
         self
@@ -283,8 +284,10 @@ impl Swarm {
         self
     }
 
-    /// Adds a check that must hold within about a minute once the network has healed and the actions have ended. Its error says what was found.
-    /// In a [test](Swarm::test), it must also hold after each single fault that precedes a day, and each burst of actions that follows one.
+    /// Adds a check that must hold within about a minute once the network has healed and the actions have ended. Its
+    /// error says what was found. In a [test](Swarm::test), it must also hold after each bout, which is a single fault
+    /// that precedes a day. A day without bouts ends with a few short bursts of actions, and the check must hold after
+    /// each burst.
     pub fn check<F: Future<Output = Result<(), String>> + 'static>(
         mut self,
         name: &'static str,
