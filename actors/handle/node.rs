@@ -27,8 +27,9 @@ use crate::{
 
 /// The handle of a running node of this program. Dropping it does not stop the node.
 ///
-/// Once the node has ended, new calls, messages and writes fail with [`ErrorKind::Stopping`], and are not performed. Its health, and
-/// reads of its tags and shared values, still answer.
+/// Once the node has ended, new calls, messages and writes fail with [`ErrorKind::Stopping`], and are not performed.
+/// Its pending calls fail, too: their `performed()` is `No` if they had not been sent, and otherwise `Unknown`. Its
+/// health, and reads of its tags and shared values, still answer.
 ///
 /// ```
 /// # use chinwag_actors::{environment::Environment, node};

@@ -229,7 +229,8 @@ impl<M> Topic<M> {
         Topic(self.0.clone(), (name.chars().take(100).collect::<String>().into(), self.1.1), PhantomData)
     }
 
-    /// Says that somebody is present, until the result is dropped or this node ends. Returns once every member that answers has the entry.
+    /// Says that somebody is present, until the result is dropped or this node ends. Returns once every member has the
+    /// entry, but waits no longer than two seconds for a silent one.
     ///
     /// # Errors
     /// As [`messages`](Topic::messages), and [`ErrorKind::BadArgument`] if the key has more than 1 KiB or the state more than 64 KiB.

@@ -9,7 +9,8 @@ use crate::{
     sharing::{hub::Values, place::NameInGroup},
 };
 
-/// A counter of a group, on which all members converge. Returned by [`Group::counter`]. What a node has added stays when the node is gone.
+/// A counter of a group, on which all members converge. Returned by [`Group::counter`]. What a node has added stays
+/// when the node is gone, once another member has it.
 ///
 /// ```
 /// # use chinwag_actors::{environment::Environment, node};
