@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use chinwag_protocol::{
     call::CallError,
-    identity::NodeAddr,
+    identity::{Nid, NodeAddr},
     join::{Lead, MAX_CANDIDATES, SAMPLE, other_name},
     peer::{self, Stated},
     swim::{Input, SeedStanding, Statement},
@@ -96,8 +96,9 @@ impl SeedWatch {
             return;
         }
         for (address, stated) in self.ask_all(SeedScope::IncludingMembers).await {
-            // a seed that states this cluster remembers it, and returns by itself
-            if stated.cluster.is_none() || stated.cluster != self.membership.borrow().swim.cluster() {
+            // a seed that remembers this cluster needs no join, but it may not know that it was removed
+            let remembers = stated.cluster.is_some() && stated.cluster == self.membership.borrow().swim.cluster();
+            if !remembers || matches!(self.standing(&address, &stated), SeedStanding::Failed(_)) {
                 self.take_answer(&address, stated).await;
             }
         }
@@ -188,9 +189,12 @@ impl SeedWatch {
         !stated.is_same_node(address) && reach_unless_listed(&self.state, &stated).await.is_err()
     }
 
+    fn standing(&self, address: &NodeAddr, stated: &Statement) -> SeedStanding<Nid> {
+        self.membership.borrow().swim.seed_standing(&address.key(), stated)
+    }
+
     async fn take_answer(&self, address: &NodeAddr, stated: Statement) {
-        let standing = self.membership.borrow().swim.seed_standing(&address.key(), &stated);
-        match standing {
+        match self.standing(address, &stated) {
             // Delivery fails if the node has ended.
             SeedStanding::Failed(peer) => drop(self.handle.ask(Inputs::of([Input::Heard { peer, stated }])).await),
             SeedStanding::Apart if self.is_hidden(address).await => {}
