@@ -4,6 +4,7 @@
 //! the node that drains                    each member
 //! the fact `draining`, by gossip     ->   chooses other members from now on
 //! comm.drain(Announced)              ->   answers once it has the fact, and its earlier one-way messages to the node have arrived
+//! a ping, twice a second meanwhile   ->   answers, which shows that it still delivers these
 //! refuses further calls
 //! comm.drain(Answered)               ->   answers once every call that it has routed to the node has its answer, on every thread
 //! ```
@@ -38,7 +39,12 @@ use tokio::time::timeout_at;
 use crate::{
     lifecycle::Progress,
     persistence::saving::WORKING_OFF,
-    wiring::{caller::Caller, node_wiring::NodeWiring, stage::Stage, state::NodeState},
+    wiring::{
+        caller::{Caller, ping},
+        node_wiring::NodeWiring,
+        stage::Stage,
+        state::NodeState,
+    },
 };
 
 /// How many members are asked at a time. A guess.
@@ -92,12 +98,12 @@ pub(super) async fn announce(
     let announce_to = async |member: &NodeAddr| {
         tokio::select! {
             biased;
-            answer = ask(state, member, Acknowledgement::Announced) => {
+            answer = ask(state, wiring, member, Acknowledgement::Announced) => {
                 if answer.is_ok() {
                     acknowledged.0.borrow_mut().push(member.clone());
                 }
             }
-            () = watch_sender(state, &wiring.stage, member) => {}
+            () = watch_sender(state, wiring, member) => {}
         }
     };
     ask_all(members, announce_to, |what| progress.waits_for(what)).await;
@@ -105,18 +111,13 @@ pub(super) async fn announce(
 
 /// Tells the stage whenever a member answers although it has not acknowledged, which means that it still delivers messages. Ends once
 /// it is no member.
-async fn watch_sender(state: &NodeState, stage: &Stage, member: &NodeAddr) {
-    let ping = Call::new(Gid::local(), "status", "get", vec!["sid".into()]);
-    while is_member(state, member) {
+async fn watch_sender(state: &NodeState, wiring: &NodeWiring, member: &NodeAddr) {
+    while wiring.has_member(&member.key()) {
         state.clock.sleep(PING_INTERVAL).await;
-        if state.call(member, ping.clone(), ANSWER_TIME).await.is_ok() {
-            stage.note_busy_sender();
+        if state.call(member, ping(), ANSWER_TIME).await.is_ok() {
+            wiring.stage.note_busy_sender();
         }
     }
-}
-
-fn is_member(state: &NodeState, node: &NodeAddr) -> bool {
-    state.groups.borrow().get(&Gid::all()).is_ok_and(|all| all.contains(&node.key()))
 }
 
 /// Refuses further calls, and waits for those under way in both directions, and for the one-way messages that have yet to leave.
@@ -137,7 +138,8 @@ pub(super) async fn finish_calls(
     };
     let finishing = async {
         waits_for(HANDLERS.to_owned());
-        let ask_for_answers = async |member: &NodeAddr| drop(ask(state, member, Acknowledgement::Answered).await);
+        let ask_for_answers =
+            async |member: &NodeAddr| drop(ask(state, wiring, member, Acknowledgement::Answered).await);
         let answered = ask_all(acknowledged.0.take(), ask_for_answers, waits_for);
         let answered = answered.map(|()| waits_for(HANDLERS.to_owned()));
         join(answered, finish_work(state, wiring)).await;
@@ -230,7 +232,12 @@ async fn ask_all(members: Vec<NodeAddr>, ask_one: impl AsyncFn(&NodeAddr), waits
 }
 
 /// Asks a member until it has acknowledged or is gone.
-async fn ask(state: &NodeState, member: &NodeAddr, asked: Acknowledgement) -> Result<(), CallError> {
+async fn ask(
+    state: &NodeState,
+    wiring: &NodeWiring,
+    member: &NodeAddr,
+    asked: Acknowledgement,
+) -> Result<(), CallError> {
     let request = envelope::seal(&Gid::all(), &state.nid, &asked).as_blob().unwrap_or_default();
     let call = Call::new(Gid::local(), "comm", "drain", vec![Packed::from(request).to_text()]);
     // The lifecycle ends the wait for an announcement. A further question would wait for the member's later messages, too.
@@ -240,7 +247,7 @@ async fn ask(state: &NodeState, member: &NodeAddr, asked: Acknowledgement) -> Re
         match Outcome::of_error(&why) {
             // a reference node lacks the method, and chooses no members by their facts
             Outcome::Unsupported | Outcome::Refused | Outcome::Ending => return Err(why),
-            _ if !is_member(state, member) => return Err(why),
+            _ if !wiring.has_member(&member.key()) => return Err(why),
             _ => state.clock.sleep(RETRY_INTERVAL).await,
         }
     }

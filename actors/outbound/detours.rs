@@ -17,7 +17,10 @@ use tokio::time::timeout_at;
 
 use crate::{
     runtime::hedge::{HedgePolicy, first_success},
-    wiring::{caller::Caller, node_wiring::NodeWiring},
+    wiring::{
+        caller::{Caller, ping},
+        node_wiring::NodeWiring,
+    },
 };
 
 /// The bytes for which a way through a third member gets a second more, because nothing shows its progress. A guess.
@@ -115,7 +118,7 @@ pub(super) async fn race<T, F: Future<Output = Option<T>>>(
 pub(crate) async fn has_witness(wiring: &Arc<NodeWiring>, but: Nid) -> bool {
     let caller = &Caller::new(wiring.clone());
     let context = CallContext::new(wiring.traffic.paths.patience(None).timeout());
-    let call = &Call::new(Gid::local(), "status", "get", vec!["sid".into()]).within(context);
+    let call = &ping().within(context);
     let ask = |member: Member| async move { caller.send(&member.node, call.clone()).await }.boxed();
     let asking: Vec<_> = third_members(wiring, but).await.into_iter().map(ask).collect();
     first_success(wiring.time.clock, HedgePolicy { pause: Duration::ZERO, at_once: MAX_DETOURS }, asking).await.is_ok()

@@ -22,7 +22,7 @@ use crate::{
         providers::{Provider, providers},
     },
     telemetry::reports::is_missing,
-    wiring::caller::Caller,
+    wiring::caller::{Caller, ping},
 };
 
 /// The pause after all members have been tried. A guess.
@@ -120,9 +120,9 @@ async fn watch(caller: &Caller, member: &Provider) -> Result<!, CallError> {
     let mut pause = 2 * patience.stall();
     loop {
         caller.wiring().time.clock.sleep(pause).await;
-        let ping = own.call_on(&member.node, Call::new(Gid::local(), "status", "get", vec!["sid".into()])).await;
+        let pong = own.call_on(&member.node, ping()).await;
         // a member that drains refuses the ping, and still answers the call
-        if ping.is_err_and(|why| matches!(why.kind, ErrorKind::DeadlineExceeded | ErrorKind::Unreachable)) {
+        if pong.is_err_and(|why| matches!(why.kind, ErrorKind::DeadlineExceeded | ErrorKind::Unreachable)) {
             return Err(CallError::new(ErrorKind::Interrupted, format!("{} is silent", member.node)));
         }
         pause = patience.timeout();

@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
-use chinwag_protocol::{
-    call::{Call, CallContext},
-    identity::{Gid, NodeAddr},
-    singleton::PRESENT,
-};
+use chinwag_protocol::{call::CallContext, identity::NodeAddr, singleton::PRESENT};
 
-use crate::wiring::{caller::Caller, node_wiring::NodeWiring};
+use crate::wiring::{
+    caller::{Caller, ping},
+    node_wiring::NodeWiring,
+};
 
 /// Returns whether a member answers in time.
 pub(super) async fn is_present(wiring: Arc<NodeWiring>, member: NodeAddr) -> bool {
-    let call = Call::new(Gid::local(), "status", "get", vec!["sid".into()]).within(CallContext::new(PRESENT));
+    let call = ping().within(CallContext::new(PRESENT));
     Caller::new(wiring).send(&member, call).await.is_ok()
 }

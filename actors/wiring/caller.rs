@@ -30,6 +30,11 @@ use crate::{
     },
 };
 
+/// Returns a call that every node answers at once, even one of the reference. It shows whether a node can be reached.
+pub(crate) fn ping() -> Call {
+    Call::new(Gid::local(), "status", "get", vec!["sid".into()])
+}
+
 /// Makes calls on a node. The call on whose behalf it makes them, if there is one, bounds their time and their depth.
 #[derive(Clone)]
 pub(crate) struct Caller {

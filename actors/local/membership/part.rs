@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, rc::Rc, sync::Arc, time::Duration};
 
-use chinwag_protocol::{call::Call, group::Member, identity::Gid, lifecycle::Phase};
+use chinwag_protocol::{group::Member, identity::Gid, lifecycle::Phase};
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use rand::seq::IteratorRandom as _;
 use tokio::time::timeout;
@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::state::{MembershipState, SharedMembership, until};
 use crate::{
     lifecycle::{Part, Progress},
-    wiring::{group_changes::GroupChanges, stage::Stage, state::NodeState},
+    wiring::{caller::ping, group_changes::GroupChanges, stage::Stage, state::NodeState},
 };
 
 /// How long a member may take to answer and when it is asked again, and how many more are asked than are needed. Both are guesses.
@@ -66,8 +66,7 @@ impl MembershipPart {
             let asked = state.chance(|chance| unasked.sample(chance, least - answered.len() + SPARE_MEMBERS));
             let ask = |member: &Member| {
                 let nid = member.nid;
-                let call = Call::new(Gid::local(), "status", "get", vec!["sid".into()]);
-                state.call(&member.node, call, RETRY_INTERVAL).map(move |reply| (nid, reply))
+                state.call(&member.node, ping(), RETRY_INTERVAL).map(move |reply| (nid, reply))
             };
             let mut replies = FuturesUnordered::from_iter(asked.into_iter().map(ask));
             let had = answered.len();
