@@ -48,7 +48,8 @@ pub trait Entity: Default + Serialize + DeserializeOwned + 'static {
         old.read()
     }
 
-    /// Handles the [alarm](Context::wake_after). It runs at least once, and its changes are committed once.
+    /// Handles the [alarm](Context::wake_after). It runs at least once, and its changes are committed once. A run has
+    /// a deadline of 30 s, and the alarm stays due if it misses that.
     fn wake(&mut self, context: &mut Context<Self>) -> impl Future<Output = ()> {
         let _ = context;
         async {}

@@ -90,8 +90,8 @@ pub(crate) struct NodeArgs {
     /// Detect failed nodes, and remove them from groups [default: on]
     #[arg(long, value_name = "on|off", value_parser = values::switch)]
     pub(crate) membership: Option<bool>,
-    /// Time between two probes, such as 500ms; a number alone is in milliseconds; all times of failure detection scale with it
-    /// [default: 1000ms]
+    /// Time between two probes, such as 500ms; a number alone is in milliseconds; the other times of failure detection scale with it,
+    /// except for --forget-after [default: 1000ms]
     #[arg(long, value_name = "TIME", value_parser = probe_interval)]
     pub(crate) probe_interval: Option<Duration>,
     #[command(flatten)]

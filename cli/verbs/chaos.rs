@@ -52,7 +52,7 @@ const PAUSE: Duration = Duration::from_secs(10);
   chinwag chaos run experiment.json
 
 It works on nodes that were started with --chaos. Those of `chinwag up` are, and have numbers, which `chinwag members` shows as tags. Other \
-nodes are named by their SIDs.")]
+nodes are named by their SIDs, or numbered from 0 in the order of these.")]
 pub(crate) struct ChaosArgs {
     #[command(subcommand)]
     verb: ChaosVerb,
