@@ -188,6 +188,10 @@ pub(crate) enum Exemption {
     ///
     /// `docs/scenarios.md`: "The node is suspended, or continues"
     NodeWasPaused,
+    /// A drain has taken longer because keys moved. Its time then counts from the end of its last key.
+    ///
+    /// `docs/lifecycle.md`: "A drain goes on for up to five minutes while"
+    KeysWereMoving,
     /// A call has failed or was late while the caller, the callee or the network between them had a fault. This excuses no loss.
     ///
     /// `docs/semantics.md`: "`DeadlineExceeded` for each member that has not answered"

@@ -8,8 +8,9 @@ use crate::{
     checks::{
         exemptions::Exemption,
         history::History,
-        timeline::{Fault, MOMENT},
+        timeline::{Fault, MOMENT, ProcessId},
     },
+    workloads::rooms::Rooms,
 };
 
 /// The time within which a node that drains has ended.
@@ -34,10 +35,26 @@ pub(super) fn unready_nodes<'a>(net: &'a Net, _: &'a History) -> CheckFuture<'a>
 pub(super) fn slow_drains<'a>(net: &'a Net, history: &'a History) -> CheckFuture<'a> {
     let timeline = net.timeline();
     Box::pin(ready(timeline.lives.iter().find_map(|(&(node, number), life)| {
-        let due = life.stopping.saturating_add(net.skew(node).clock().to_real(DRAINED_WITHIN) + MOMENT);
+        let allowed = net.skew(node).clock().to_real(DRAINED_WITHIN) + MOMENT;
+        let due = life.stopping.saturating_add(allowed);
+        let ended = life.ended.min(net.now());
         let has_paused = || timeline.faults(life.stopping, due).any(|span| span.fault == Fault::Pause(node));
-        (life.ended.min(net.now()) > due && !history.exempts(Exemption::NodeWasPaused, has_paused())).then(|| {
-            format!("life {number} of node {node} still ran {DRAINED_WITHIN:?} after its stop at {:?}", life.stopping)
-        })
+        let has_moved_keys = || last_end_of_a_key(net, (node, number)).is_some_and(|last| ended <= last + allowed);
+        if ended <= due
+            || history.exempts(Exemption::NodeWasPaused, has_paused())
+            || history.exempts(Exemption::KeysWereMoving, has_moved_keys())
+        {
+            return None;
+        }
+        Some(format!("life {number} of node {node} still ran {DRAINED_WITHIN:?} after its stop at {:?}", life.stopping))
     })))
+}
+
+/// Returns when the last instance of a key has stopped on a process, before the process itself has ended.
+fn last_end_of_a_key(net: &Net, process: ProcessId) -> Option<Duration> {
+    let rooms = net.state::<Rooms>();
+    let records = rooms.lock();
+    let tenures = records.tenures.values().flatten().filter(|tenure| tenure.process == process);
+    let ended = net.timeline().lives[&process].ended;
+    tenures.map(|tenure| tenure.to).filter(|to| *to < ended).max()
 }
