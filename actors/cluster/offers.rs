@@ -204,7 +204,7 @@ mod tests {
             let looks = Arc::new(AtomicUsize::new(0));
             for number in 0..count {
                 let address = Box::new(Watched { runs: number % 3 != 0, looks: looks.clone() });
-                offers.add(Arc::new(Offered::new(number.to_string().into(), address, Arc::new([]))));
+                offers.add(Arc::new(Offered::new(format!("@{number}").into(), address, Arc::new([]))));
             }
             let mut left = usize::MAX;
             while left > 0 {
