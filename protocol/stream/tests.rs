@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::{
     call::{CallContext, MAX_DEPTH, Rights},
+    form::sized,
     packed::Packed,
     window::{BatchSize, Fate, MAX_CREDIT, SendWindow},
 };
@@ -542,7 +543,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(crate::properties::seeded(512))]
+    #![proptest_config(crate::properties::seeded(sized(64, 512)))]
 
     #[test]
     fn every_letter_arrives_once_and_all_messages_keep_their_order_through_refusals_moves_and_broken_links(events in events()) {

@@ -667,6 +667,7 @@ fn members_report_the_rumors_of_a_sender_outside_that_was_cut_off_until_they_exp
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_member_that_declares_its_group_again_runs_the_rumors_since_the_put_that_it_has_missed() {
     for down_millis in [0, 700, 1_400, 2_100, 6_000] {
         let simulation = with_disks(3).seeds([0]);

@@ -257,6 +257,7 @@ fn an_old_host_keeps_the_fields_that_a_new_one_has_committed_or_refuses_the_call
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_late_retry_on_a_busy_key_runs_once_also_on_another_host() {
     const CALLS: u64 = 1_500;
     on_four_nodes(async |net| {

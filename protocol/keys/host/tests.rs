@@ -2,6 +2,7 @@ use rand::{RngExt as _, SeedableRng as _, rngs::ChaCha8Rng, seq::IndexedRandom a
 
 use super::*;
 use crate::{
+    form::sized,
     identity::NodeAddr,
     keys::wire::{MAX_PART_BYTES, MAX_STATE_BYTES, Request},
 };
@@ -316,8 +317,9 @@ impl HostWorld {
 }
 
 fn check_worlds(has_verdicts: bool) {
+    let seeds = sized(48, 300);
     let mut moves = 0;
-    for seed in 0..300 {
+    for seed in 0..seeds {
         let mut world = HostWorld::new(seed, has_verdicts);
         if seed % 2 == 1 {
             world.unable = BTreeSet::from_iter((1..6).filter(|_| world.chance.random()));
@@ -338,7 +340,7 @@ fn check_worlds(has_verdicts: bool) {
         }
         moves += world.moves;
     }
-    assert!(moves > 300, "{moves}");
+    assert!(u64::from(moves) > seeds, "{moves}");
 }
 
 #[test]

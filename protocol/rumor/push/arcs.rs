@@ -259,9 +259,10 @@ mod tests {
     use proptest::{collection::btree_set, prelude::*};
 
     use super::*;
+    use crate::form::sized;
 
     proptest! {
-        #![proptest_config(crate::properties::seeded(256))]
+        #![proptest_config(crate::properties::seeded(sized(48, 256)))]
 
         #[test]
         fn the_parts_of_an_arc_have_each_id_once_and_go_to_fit_members_of_their_own(

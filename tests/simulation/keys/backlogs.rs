@@ -3,6 +3,7 @@
 use super::*;
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_drain_moves_a_busy_key_and_its_messages_follow_it() {
     // the slower keys need longer than a drain without progress has, and than a message waits for an instance
     for (line_time, lines) in [(2, 8_000), (40, 1_500), (300, 800)] {

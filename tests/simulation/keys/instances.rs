@@ -221,6 +221,7 @@ fn slow_rooms(time: Duration) -> impl Fn(&NodeHandle, &Journal) -> PerKey<Room> 
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn no_key_waits_for_the_constructors_of_others() {
     for pause in [Duration::ZERO, MILLISECOND] {
         run(cluster(1).nodes(2), slow_rooms(3 * SECOND), async |net, journal| {
@@ -270,6 +271,7 @@ fn a_call_fails_with_its_constructor_whenever_that_does() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_drain_moves_many_states_whose_constructors_wait() {
     let describe = |node: &NodeHandle, journal: &Journal| {
         let of_next = journal.clone();

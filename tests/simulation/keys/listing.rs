@@ -22,6 +22,7 @@ async fn all_keys(net: &Net, prefix: &str) -> Vec<String> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn each_key_is_listed_and_told_once_while_its_hosts_restart() {
     for seed in 0..sized(1, 4) {
         run(cluster(seed).latency(Latency::Uniform(1, 40)), moving_rooms, async |net, journal| {

@@ -222,6 +222,7 @@ fn the_large_state_of_a_singleton_moves_in_parts() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_state_of_a_singleton_that_no_candidate_reads_waits_for_one_that_does_or_for_an_operator() {
     let versioned: fn(&Net, Singleton<Room>) -> Singleton<Room> = |net, hub| {
         hub.state_version(net.state::<Release>().0.get(), |old| {

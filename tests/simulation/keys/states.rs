@@ -54,6 +54,7 @@ fn a_large_state_moves_in_parts() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_state_passes_the_hosts_that_are_full_or_cannot_read_it() {
     let full = |node: &NodeHandle, journal: &Journal| moving_rooms(node, journal).max_instances(1);
     for unfit in [next_rooms as fn(&NodeHandle, &Journal) -> PerKey<Room>, full] {

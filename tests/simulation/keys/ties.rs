@@ -49,6 +49,7 @@ async fn lines_at_leaving(net: &Net, journal: &Journal, key: &str, within: Durat
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_tie_breaks_after_the_last_lines_of_its_session_however_slow_the_room_is() {
     run(cluster(1), rooms, async |net, journal| {
         for (key, line_time, lines) in [("one", 0, 1), ("many", 0, 3_000), ("slow", 5, 3_000)] {
@@ -61,6 +62,7 @@ fn a_tie_breaks_after_the_last_lines_of_its_session_however_slow_the_room_is() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_tie_breaks_after_the_last_lines_of_its_session_while_the_room_moves() {
     for drain_after in [Duration::ZERO, SECOND] {
         run(cluster(1), moving_rooms, async |net, journal| {

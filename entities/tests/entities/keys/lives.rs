@@ -61,6 +61,7 @@ fn an_unchanged_state_is_not_written_again() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn an_alarm_wakes_its_key_once_and_never_early_also_after_a_crash() {
     in_library(
         |books| books.idle_after(SECOND),
@@ -127,6 +128,7 @@ fn sessions_stay_through_a_move_and_both_sides_part_after_a_crash() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_state_is_migrated_whether_it_moves_or_is_loaded_and_a_later_one_is_left_alone() {
     in_library(identity, async |library| {
         library.write(7).await.unwrap();
