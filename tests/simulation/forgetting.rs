@@ -209,6 +209,7 @@ fn a_seed_holds_a_declared_group_while_a_member_can_return() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn edits_wait_within_a_bound_and_only_for_members_that_can_return() {
     let test = forgetful(Simulation::realistic(1).nodes(3).seeds([0])).run(async |net| {
         net.stop(2);

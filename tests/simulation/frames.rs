@@ -17,6 +17,7 @@ async fn link_all(net: &Net) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_lone_rumor_takes_a_push_and_a_receipt_for_each_member_also_after_a_pause() {
     for nodes in [10, 40] {
         // without probes, only gossip opens links and sends frames
@@ -74,6 +75,7 @@ fn in_rounds_twice_as_many_rumors_take_hardly_more_frames_and_arrive_in_time() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_large_group_opens_its_links_only_once_it_has_stood_for_a_while() {
     // a node waits a second for each 16 members beyond 128
     let nodes = sized(192, 300);

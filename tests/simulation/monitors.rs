@@ -121,6 +121,7 @@ async fn counting_wakes(monitor: impl Future<Output = Down>, wakes: Rc<Cell<u64>
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_end_of_unnamed_actors_wakes_no_other_monitor_and_reaches_no_other_node() {
     for (ending, staying) in [(40, 100), (1_100, 1_500)] {
         on_three_nodes(async |net| {

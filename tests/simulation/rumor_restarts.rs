@@ -484,6 +484,7 @@ fn rumors_that_an_actor_has_refused_are_performed_after_a_restart() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn rumors_wait_in_order_while_a_program_refuses_them() {
     with_sinks(with_disks(2), 2, async |net, _| {
         let is_up = Arc::new(AtomicBool::new(false));
@@ -618,6 +619,7 @@ fn rumors_that_wait_when_a_stay_ends_outlast_a_crash() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_member_that_is_removed_and_added_while_it_is_away_runs_no_rumor_from_between() {
     for is_restarted in [true, false] {
         with_sinks(with_disks(3), 3, async |net, mut sinks| {

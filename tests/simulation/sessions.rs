@@ -221,6 +221,7 @@ fn a_singleton_moves_in_time_although_another_actor_holds_up_the_drain() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_singleton_works_off_its_mailbox_until_the_end_of_a_drain_which_reports_the_rest() {
     // each message takes 100 ms, and a drain has 8.5 s
     for (candidates, messages, fits) in [(1, 80, true), (2, 80, true), (1, 200, false), (2, 200, false)] {

@@ -183,6 +183,7 @@ async fn call(node: &NodeHandle, service: &str, method: &str) -> Value {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_removal_of_a_counter_keeps_only_what_a_member_adds_while_it_is_away_for_longer_than_removals_are_kept() {
     let mut settings = Settings::default();
     settings.retained_age = Duration::from_secs(10);

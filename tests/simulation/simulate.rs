@@ -77,6 +77,7 @@ fn a_trace_and_a_plot_are_written_to_files() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn membership_figures_always_have_the_same_keys_and_follow_from_the_seed() {
     let picture = file("removals.svg");
     let ask = |more: &[&str]| -> Value {
@@ -390,6 +391,7 @@ fn runs_that_reach_nobody_have_no_mean_delay() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_sweep_prints_each_case_writes_each_run_and_plots_each_protocol() {
     let [csv, plot] = ["sweep.csv", "sweep.svg"].map(|name| file(name).to_string_lossy().into_owned());
     let compare = ["--nodes", "20", "--runs", "3", "--protocol", "chinwag, push,Push-Pull,flood", "--plot", &plot];

@@ -186,6 +186,7 @@ fn a_node_that_never_becomes_ready_and_a_loop_that_never_sleeps_fail_the_test() 
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn shrinking_keeps_the_panic_that_was_found() {
     let bug = async |net: Net, _| assert!(net.node(2).is_stopping(), "the real bug");
     // each halving of the events takes a run

@@ -88,6 +88,7 @@ fn a_rolling_restart_loses_repeats_and_swaps_no_line_and_each_room_keeps_its_sta
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn the_lines_of_a_host_keep_their_order_while_it_resigns_and_hosts_again() {
     run(cluster(1), moving_rooms, async |net, journal| {
         let keys = keys(8);
@@ -398,6 +399,7 @@ pub(super) fn rooms_with_database(is_down: Arc<AtomicBool>) -> impl Fn(&NodeHand
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_key_that_fails_to_return_keeps_its_state_and_its_ties_until_its_constructor_succeeds() {
     let is_down = Arc::new(AtomicBool::new(true));
     run(cluster(1), rooms_with_database(is_down.clone()), async |net, journal| {

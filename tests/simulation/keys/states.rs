@@ -74,6 +74,7 @@ fn a_state_passes_the_hosts_that_are_full_or_cannot_read_it() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_state_that_no_host_can_read_fails_its_calls_until_one_can_or_it_is_dropped() {
     run(cluster(1), moving_rooms, async |net, journal| {
         let keys = keys(3);
@@ -97,6 +98,7 @@ fn a_state_that_no_host_can_read_fails_its_calls_until_one_can_or_it_is_dropped(
 }
 
 #[test]
+#[cfg_attr(not(feature = "long-tests"), ignore = "long")]
 fn a_host_that_can_read_a_state_gets_it_once_its_constructor_succeeds() {
     let is_down = Arc::new(AtomicBool::new(true));
     run(cluster(1), moving_rooms, async |net, journal| {
