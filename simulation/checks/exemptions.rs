@@ -188,7 +188,7 @@ pub(crate) enum Exemption {
     ///
     /// `docs/scenarios.md`: "The node is suspended, or continues"
     NodeWasPaused,
-    /// A drain has taken longer because keys moved. Its time then counts from the end of its last key.
+    /// A drain has taken longer because keys moved. Its time then counts from the move of its last key.
     ///
     /// `docs/lifecycle.md`: "A drain goes on for up to five minutes while"
     KeysWereMoving,

@@ -39,7 +39,7 @@ pub(super) fn slow_drains<'a>(net: &'a Net, history: &'a History) -> CheckFuture
         let due = life.stopping.saturating_add(allowed);
         let ended = life.ended.min(net.now());
         let has_paused = || timeline.faults(life.stopping, due).any(|span| span.fault == Fault::Pause(node));
-        let has_moved_keys = || last_end_of_a_key(net, (node, number)).is_some_and(|last| ended <= last + allowed);
+        let has_moved_keys = || last_move_of_a_key(net, (node, number)).is_some_and(|last| ended <= last + allowed);
         if ended <= due
             || history.exempts(Exemption::NodeWasPaused, has_paused())
             || history.exempts(Exemption::KeysWereMoving, has_moved_keys())
@@ -50,11 +50,12 @@ pub(super) fn slow_drains<'a>(net: &'a Net, history: &'a History) -> CheckFuture
     })))
 }
 
-/// Returns when the last instance of a key has stopped on a process, before the process itself has ended.
-fn last_end_of_a_key(net: &Net, process: ProcessId) -> Option<Duration> {
+/// Returns when the last key that a process has stopped has started again elsewhere, while that process still ran.
+fn last_move_of_a_key(net: &Net, process: ProcessId) -> Option<Duration> {
     let rooms = net.state::<Rooms>();
     let records = rooms.lock();
-    let tenures = records.tenures.values().flatten().filter(|tenure| tenure.process == process);
     let ended = net.timeline().lives[&process].ended;
-    tenures.map(|tenure| tenure.to).filter(|to| *to < ended).max()
+    let successions = records.tenures.values().flat_map(|tenures| tenures.array_windows());
+    let moves = successions.filter(|[old, new]| old.process == process && new.process != process && new.from < ended);
+    moves.map(|[_, new]| new.from).max()
 }
