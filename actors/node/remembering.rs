@@ -80,6 +80,7 @@ pub(super) fn restore(
         members,
         groups,
         departures,
+        is_new: memory.is_new,
         was_clock_set_back,
     };
     Restored {
@@ -147,7 +148,7 @@ pub(super) fn keep_saving(
         gossip.record(recorder, &state);
         if is_frozen {
             if let Some(membership) = &membership {
-                membership.borrow().record_failures(recorder, &state);
+                membership.borrow().record_at_stop(recorder, &state);
             }
             return;
         }

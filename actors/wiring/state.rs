@@ -287,6 +287,8 @@ pub(crate) struct Returning {
     pub groups: Vec<Gid>,
     /// The members that are not known to be alive.
     pub departures: StoredDepartures,
+    /// Whether the former process has ended before it had obtained what came before it.
+    pub is_new: bool,
     /// Whether the state was written at a time of day that has yet to come.
     pub was_clock_set_back: bool,
 }

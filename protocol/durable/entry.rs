@@ -53,6 +53,7 @@ pub(super) enum StateEntry {
     Life(u64),
     Cluster(Vec<ClusterId>),
     Performing(u64),
+    IsNew(bool),
     Member(Nid, u64),
     Group { config: GroupConfig, members: Group, left: Group },
     Tag(String, Value),
@@ -100,6 +101,7 @@ impl StateEntry {
             StateEntry::Life(life) => ("life".to_owned(), life.to_string()),
             StateEntry::Cluster(ids) => ("cluster".to_owned(), joined(ids.iter().map(|id| id.number()))),
             StateEntry::Performing(count) => ("performing".to_owned(), count.to_string()),
+            StateEntry::IsNew(is_new) => ("new".to_owned(), is_new.to_string()),
             StateEntry::Member(nid, life) => (member_key(nid), life.to_string()),
             StateEntry::Group { config, members, left } => {
                 let left = (!left.is_empty()).then(|| left.to_value());
@@ -125,6 +127,7 @@ impl StateEntry {
             "life" => StateEntry::Life(value.parse().ok()?),
             "cluster" => StateEntry::Cluster(numbers(value)?.into_iter().map(ClusterId::new).collect::<Option<_>>()?),
             "performing" => StateEntry::Performing(value.parse().ok()?),
+            "new" => StateEntry::IsNew(value.parse().ok()?),
             "member/" => StateEntry::Member(rest.parse().ok()?, value.parse().ok()?),
             "group/" => {
                 let group = decoded()?;

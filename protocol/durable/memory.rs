@@ -80,6 +80,8 @@ pub struct Memory {
     pub cluster: Vec<ClusterId>,
     /// How many messages of gossip were being run when the process ended. They are not run again.
     pub performing: u64,
+    /// Whether the node was [still new](crate::join::Joining::is_new) when the process ended.
+    pub is_new: bool,
     /// The lives of the members that somebody has heard from.
     pub lives: BTreeMap<Nid, u64>,
     /// The groups, `all` first.
@@ -127,6 +129,7 @@ impl Memory {
             StateEntry::Life(life) => self.life = life,
             StateEntry::Cluster(ids) => self.cluster = ids,
             StateEntry::Performing(count) => self.performing = count,
+            StateEntry::IsNew(is_new) => self.is_new = is_new,
             StateEntry::Member(nid, life) => drop(self.lives.insert(nid, life)),
             StateEntry::Group { config, members, left } => {
                 if !left.is_empty() {

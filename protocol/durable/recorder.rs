@@ -49,6 +49,7 @@ pub struct Recorder {
     reserved: u64,
     cluster: Vec<ClusterId>,
     performing: u64,
+    is_new: bool,
     lives: BTreeMap<Nid, u64>,
     groups: BTreeMap<Gid, Stored>,
     /// The version of each stored roster, and the hash of the view that it was stored with.
@@ -74,6 +75,7 @@ impl Recorder {
             reserved: memory.life,
             cluster: memory.cluster.clone(),
             performing: 0,
+            is_new: memory.is_new,
             lives: memory.lives.clone(),
             groups: memory.groups.iter().map(stored).collect(),
             rosters: BTreeMap::new(),
@@ -108,6 +110,14 @@ impl Recorder {
         if count != self.performing {
             self.performing = count;
             self.push(&StateEntry::Performing(count));
+        }
+    }
+
+    /// Records whether the node is [still new](crate::join::Joining::is_new).
+    pub fn newness(&mut self, is_new: bool) {
+        if is_new != self.is_new {
+            self.is_new = is_new;
+            self.push(&StateEntry::IsNew(is_new));
         }
     }
 

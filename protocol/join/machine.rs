@@ -110,6 +110,12 @@ impl Joining {
         &self.steps
     }
 
+    /// Returns whether the node has yet to obtain what came before it. The members that it has met may be as new as itself, so they do
+    /// not make its next process a returning one.
+    pub fn is_new(&self) -> bool {
+        self.settling.stage() == Stage::New || self.sponsor.is_some()
+    }
+
     /// Returns the part that decides when it is settled.
     pub const fn settling(&self) -> &Settling {
         &self.settling

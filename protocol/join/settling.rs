@@ -20,6 +20,8 @@
 //! | is new | it has met new nodes | after [`LINGER`] |
 //! | is new | nobody listens | after [`LINGER_ALONE`] |
 //!
+//! A node that ends before it has obtained what came before it is new again at its next start, whomever it has met.
+//!
 //! The last three rows start a cluster from nothing. No node can tell that from a restart of all seeds of a cluster whose other members
 //! run on, until one of those members finds it. They [look often](crate::swim::Swim::hurried_seed_pause) when they have lost their seeds,
 //! and the node lingers for that long.

@@ -91,7 +91,7 @@ impl Drop for SettleIfReady<'_> {
         if let Some(mut membership) = membership.as_ref().and_then(|membership| membership.try_borrow_mut())
             && stage.phase() == Phase::Ready
         {
-            membership.settle(state.now());
+            membership.settle(state);
         }
     }
 }

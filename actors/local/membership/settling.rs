@@ -150,13 +150,13 @@ impl Rounds {
         let member = self.find_settled_member().await;
         let Rounds { state, handle, membership: shared, .. } = self;
         let mut membership = shared.borrow_mut();
-        let Some(member) = member else { return membership.settle(state.now()) };
+        let Some(member) = member else { return membership.settle(&state) };
         membership.advance(|joining| joining.settle_through(state.now(), member));
         membership.tasks.rounds = None;
         let shared = shared.clone();
         membership.tasks.readiness = Task::spawn(async move {
             handle.caller.wiring().stage.until(|lifecycle| lifecycle.phase() == Phase::Ready).await;
-            shared.borrow_mut().note_ready(state.now());
+            shared.borrow_mut().note_ready(&state);
         });
     }
 

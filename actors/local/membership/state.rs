@@ -192,10 +192,13 @@ impl MembershipState {
         let settings = &state.settings.membership;
         // Gossip compares clusters with the sender of each request, even before the membership actor has started.
         swim.expect_to_join(!settings.seeds.is_empty());
-        // A node without seeds that has stopped last learns of a wrong secret only from the members that have left before it.
         let remembers = state.returning.as_ref().is_some_and(|returning| {
-            !returning.members.is_empty()
-                || settings.seeds.is_empty() && returning.departures.left_lately().next().is_some()
+            if settings.seeds.is_empty() {
+                // one that has stopped last learns of a wrong secret only from the members that have left before it
+                !returning.members.is_empty() || returning.departures.left_lately().next().is_some()
+            } else {
+                !returning.members.is_empty() && !returning.is_new
+            }
         });
         let mut addresses = AddressBook::default();
         if let Some(returning) = &state.returning {
@@ -254,12 +257,14 @@ impl MembershipState {
 
     /// Records the members, and those that have failed or left.
     pub(crate) fn record(&self, recorder: &mut Recorder, state: &NodeState) {
+        recorder.newness(self.joining.is_new());
         recorder.members(&self.swim);
         recorder.departures(&self.swim, &self.addresses, state.now(), state.time_of_day());
     }
 
-    /// Records the verdicts that come while the node stops.
-    pub(crate) fn record_failures(&self, recorder: &mut Recorder, state: &NodeState) {
+    /// Records what can still change while the node stops: whether it is new, and verdicts.
+    pub(crate) fn record_at_stop(&self, recorder: &mut Recorder, state: &NodeState) {
+        recorder.newness(self.joining.is_new());
         recorder.failures(&self.swim, &self.addresses, state.now(), state.time_of_day());
     }
 
@@ -278,16 +283,18 @@ impl MembershipState {
     }
 
     /// Notes that this node is settled.
-    pub(super) fn settle(&mut self, now: Duration) {
+    pub(super) fn settle(&mut self, state: &NodeState) {
         self.tasks.rounds = None;
-        self.advance(|joining| joining.settle(now));
+        self.advance(|joining| joining.settle(state.now()));
+        state.touch();
     }
 
     /// Notes that this node is ready, and so needs no sponsor.
-    pub(super) fn note_ready(&mut self, now: Duration) {
+    pub(super) fn note_ready(&mut self, state: &NodeState) {
         self.tasks.rounds = None;
         self.tasks.readiness = None;
-        self.advance(|joining| joining.note_ready(now));
+        self.advance(|joining| joining.note_ready(state.now()));
+        state.touch();
     }
 
     /// Notes whether this node has lost its seeds.
