@@ -45,7 +45,7 @@ const MAX_UNANSWERED: u32 = 3;
 impl<M: RemoteMessage> RemoteRecipient<M> {
     /// Returns whether the actor runs, as far as this node knows. An actor that was not offered under a name counts as
     /// running until its node answers a message with the opposite, or [`closed`](RemoteRecipient::closed) has found
-    /// out. Its address is then closed for good, and sends fail at once. Only a monitor notices that the actor's node
+    /// out. Its address then stays closed, and sends fail at once. Only a monitor notices that the actor's node
     /// has stopped answering. This is then false until that node is a member again.
     ///
     /// ```

@@ -53,7 +53,7 @@ impl Watcher {
 /// back, and always reaches the last one. A change of the state produces an answer even if that equals the previous
 /// one. After a deletion, the answer is that of the default state.
 ///
-/// An error stands in for an answer if no host or store answers for about 10 s, or if the handler fails. The watch goes
+/// The stream yields an error if no host or store answers for about 10 s, or if the handler fails. The watch goes
 /// on after it. Only a watch that is refused, because of its key, its message or a limit, ends after its error.
 #[must_use = "the watch ends when this is dropped"]
 pub struct Watch<R>(BoxStream<'static, Result<Item, CallError>>, PhantomData<fn() -> R>);
